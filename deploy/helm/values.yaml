@@ -1,8 +1,13 @@
 # docs/setup/kubernetes.md explains how to install the chart. It makes no Secret, so that every
 # render gives the same result. NAME stands for the name below.
 
-# The name of the objects and the pods. Empty means that of the release. It can't change later.
+# The name of the objects and the pods, of at most 30 characters. Empty means that of the release.
+# It can't change later. Always set it in a subchart, or the Service gets the application's name and
+# selects its pods, too.
 name: ""
+
+# For "condition: fencekv.enabled" in a parent's Chart.yaml. A default would override its tags.
+# enabled: true
 
 image:
   repository: "" # required, such as registry.example/fencekv
@@ -32,6 +37,10 @@ tls:
   certManager:
     enabled: false # let cert-manager write that Secret. Its issuer must fill in ca.crt
     issuerRef: {} # such as {name: company, kind: ClusterIssuer}
+    commonName: "" # if the issuer demands one. Most want one of the DNS names, such as NAME
+    # algorithm (ECDSA, RSA or Ed25519), size, encoding and rotationPolicy. Empty means ECDSA with
+    # 256 bits, and RSA has 2048 by default.
+    privateKey: {}
 
 encryption:
   secret: "" # has data.key. Empty means NAME-key
@@ -48,7 +57,7 @@ backups:
   command: "" # copies the file {} elsewhere. It needs recipients, and an image with a shell
 
 # Other flags of fencekv serve, without their dashes, such as audit-log: "-". A change restarts the
-# pods one by one.
+# pods one by one. Sizes are bytes, or have a unit such as MB, MiB or Gi, but not M or G.
 settings:
   max-size: 268435456 # at most a seventh of the memory limit
   log-json: true
@@ -62,8 +71,28 @@ serviceMonitor:
   cluster: "" # the label by which alerts tell clusters apart. Empty means NAME.NAMESPACE
   labels: {} # by which your Prometheus selects it
 
+# The Service for clients. Add the name under which they reach it from outside to tls.hosts.
+service:
+  type: "" # NodePort or LoadBalancer. Empty means ClusterIP
+  annotations: {} # such as the one that keeps a load balancer private
+
+# The pods' account. The nodes don't use Kubernetes' API, so they get no token for it.
+serviceAccount:
+  create: false
+  name: "" # empty means NAME with create, and otherwise the namespace's default account
+  annotations: {} # only with create
+
+# By default the pods meet the restricted Pod Security Standard, with 65532 as user, group and
+# fsGroup. A field of these two values replaces the default's, null removes it, and {} removes all.
+# A node reads its Secrets through fsGroup, so remove that only if the platform sets it, as
+# OpenShift does:
+# podSecurityContext: {runAsUser: null, runAsGroup: null, fsGroup: null}
+# securityContext: {readOnlyRootFilesystem: true} # of the container
+
 separateMachines: true # false lets pods share a machine, for trying things out
 stopDelaySeconds: 10 # how long a pod keeps serving while load balancers forget it
 nodeSelector: {}
+affinity: {} # separateMachines adds its rule to these
 tolerations: []
+podLabels: {}
 podAnnotations: {}

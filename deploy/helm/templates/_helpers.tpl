@@ -1,10 +1,24 @@
-{{/* Kubernetes adds 11 characters to the name for a label, which may have 63. */}}
+{{/* A node has the name of its pod: this, a dash and a number. serve accepts 32 characters. */}}
 {{- define "fencekv.name" -}}
 {{- $name := .Values.name | default .Release.Name -}}
-{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$" $name) -}}
-{{- fail (printf "%q can't name a Service and a StatefulSet. Set the value name to at most 52 lowercase letters, digits and dashes, with a letter first" $name) -}}
+{{- $longest := sub 31 (sub .Values.replicas 1 | toString | len) -}}
+{{- if or (gt (len $name) $longest) (not (regexMatch "^[a-z]([a-z0-9-]*[a-z0-9])?$" $name)) -}}
+{{- fail (printf "%q can't name a Service and its nodes. Set the value name to at most %d lowercase letters, digits and dashes, with a letter first" $name $longest) -}}
 {{- end -}}
 {{- $name -}}
+{{- end -}}
+
+{{/*
+What is probably a mistake, but can't be refused, or nothing. Helm hides the notes of a subchart, and
+helm template shows none, so the Service also has this as an annotation.
+*/}}
+{{- define "fencekv.warning" -}}
+{{- if eq (toString .Values.enabled) "false" -}}
+  {{- print "The value enabled is false, but fencekv is installed. It takes effect only as the condition of a dependency in the parent's Chart.yaml." -}}
+{{- else if and (contains "/charts/" .Template.BasePath) (not .Values.name) -}}
+  {{- printf "fencekv is a subchart without a name, so its Service is called %s like the release, and selects all pods with the label app.kubernetes.io/name=%s, even the application's. " .Release.Name .Release.Name -}}
+  {{- printf "Set the value name before the first install. Later, any name but %s starts a new, empty cluster." .Release.Name -}}
+{{- end -}}
 {{- end -}}
 
 {{/* The only label that selects the pods. A StatefulSet's selector can never change. */}}
@@ -35,6 +49,7 @@ namespace: {{ toYaml .Release.Namespace }}
 
 {{/* The node's settings as environment variables. None of them is empty. */}}
 {{- define "fencekv.settings" -}}
+{{- include "fencekv.checkLimits" . -}}
 {{- $settings := deepCopy .Values.settings -}}
 {{- with .Values.backups -}}
   {{- if and .command (not .recipients) -}}

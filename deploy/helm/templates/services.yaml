@@ -1,9 +1,21 @@
+{{- $service := .Values.service | default dict -}}
+{{- $annotations := $service.annotations | default dict | deepCopy -}}
+{{- with include "fencekv.warning" . -}}
+  {{- $_ := set $annotations "fencekv.io/warning" . -}}
+{{- end -}}
 # Clients connect here, and reach a node that is ready.
 apiVersion: v1
 kind: Service
 metadata:
   {{- include "fencekv.metadata" . | nindent 2 }}
+  {{- with $annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
+  {{- with $service.type }}
+  type: {{ . }}
+  {{- end }}
   selector:
     {{ include "fencekv.label" . }}
   ports:

@@ -18,6 +18,12 @@ spec:
     metadata:
       labels:
         {{ include "fencekv.label" . }}
+        {{- with .Values.podLabels }}
+        {{- if hasKey . "app.kubernetes.io/name" }}
+        {{- fail "podLabels can't change app.kubernetes.io/name, which selects the pods. It is the value name" }}
+        {{- end }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       annotations:
         # Helm restarts the pods when this changes. After you edit the ConfigMap, do that yourself.
         checksum/settings: {{ include "fencekv.settings" . | sha256sum | quote }}
@@ -25,17 +31,14 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
+      {{- with include "fencekv.serviceAccount" . }}
+      serviceAccountName: {{ toYaml . }}
+      {{- end }}
       automountServiceAccountToken: false
       enableServiceLinks: false # their variables would begin with FENCEKV_, like the settings
       terminationGracePeriodSeconds: {{ add .Values.stopDelaySeconds 45 }} # preStop, then a leader hands over and stops
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
+        {{- include "fencekv.podSecurityContext" . | nindent 8 }}
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets:
         {{- range . }}
@@ -50,14 +53,9 @@ spec:
       tolerations:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- if .Values.separateMachines }}
+      {{- with include "fencekv.affinity" . }}
       affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels:
-                  {{ include "fencekv.label" . }}
+        {{- . | nindent 8 }}
       {{- end }}
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
@@ -142,10 +140,7 @@ spec:
           resources: # no CPU limit, because a throttled leader misses heartbeats
             {{- toYaml .Values.resources | nindent 12 }}
           securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
+            {{- include "fencekv.securityContext" . | nindent 12 }}
           terminationMessagePolicy: FallbackToLogsOnError
           volumeMounts:
             - {name: data, mountPath: /data}

@@ -32,7 +32,7 @@ const (
 )
 
 // source is the line with which Helm begins each object.
-var source = regexp.MustCompile(`(?m)^---\n# Source: fencekv/templates/(.*)\n`)
+var source = regexp.MustCompile(`(?m)^---\n# Source: .*fencekv/templates/(.*)\n`)
 
 // chart renders deploy/helm with a real Helm.
 type chart struct {
@@ -209,6 +209,11 @@ func TestChartRefuses(t *testing.T) {
 		"settings: {audit-reads: [a/]}":                    "no log to write to",
 		"settings: {encryption-key-file: ''}":              "encryption-key-file",
 		"tls: {certManager: {enabled: true}}":              "issuerRef.name",
+		"podLabels: {app.kubernetes.io/name: shop}":        "podLabels",
+		"service: {type: ExternalName}":                    "type",
+		"serviceAccount: {annotations: {role: backups}}":   "serviceAccount.create",
+		"settings: {pprof: 'localhost:8700'}":              "pprof",
+		"tls: {certManager: {privateKey: {size: 2048}}}":   "size",
 		"name: kv.shop":                                    "can't name a Service",
 	} {
 		_, err := c.try("kv", "staging", values)
