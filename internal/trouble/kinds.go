@@ -72,6 +72,10 @@ var (
 		"disk-full", "the disk has no space for the log",
 		"Enlarge the volume or its quota, or remove other files from it. Delete nothing in the data directory.", hclog.Error, 0,
 	}
+	Memory = Kind{
+		"memory", "--max-size does not fit this node's memory, so the node can be killed before the store is full",
+		"Give the node seven times --max-size in memory, or lower --max-size on every node.", hclog.Warn, 0,
+	}
 	CatchUp = Kind{
 		"catch-up", "a member needs another snapshot, because this leader can't keep the log until it has caught up",
 		"Write less until the member has caught up, or give it a faster line or disk. If this leader lacks disk space, enlarge its volume.", hclog.Warn, time.Hour,
@@ -116,7 +120,7 @@ var (
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	return []Kind{Connections, Handshakes, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, Snapshot, Backup, Unrestored, FreeSpace, DiskFull, CatchUp, Expiry, Certificate, AuditLog, AuditGap, Profiles, Logins, Issuer, SignOn, NameClaim}
+	return []Kind{Connections, Handshakes, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, Snapshot, Backup, Unrestored, FreeSpace, DiskFull, Memory, CatchUp, Expiry, Certificate, AuditLog, AuditGap, Profiles, Logins, Issuer, SignOn, NameClaim}
 }
 
 // IsSplit reports whether the named kind means that there are two clusters in the place of one.

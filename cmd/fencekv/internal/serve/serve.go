@@ -178,6 +178,7 @@ func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *log
 	for _, duty := range duties {
 		go duty.supervise(node.Node.Done(), node.Node.Troubles(), logger)
 	}
+	go memoryFit{available: available, given: cfg.node.Settings.MaxSize}.supervise(node.Node, logger)
 	go reportToSystemd(node.Node, o.Dir, logger)
 	return node.Run(ctx)
 }
