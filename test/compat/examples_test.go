@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/internal/version"
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/jvm"
 )
 
 // TestExamples builds the examples of each release with today's packages, and runs them. They are in
@@ -45,7 +47,7 @@ func TestExamples(t *testing.T) {
 						return
 					}
 					if example == "examples/spring-boot" {
-						checkBootExample(t, dir)
+						compileBootExample(t, dir)
 						return
 					}
 					if example == "examples/postgres" {
@@ -163,11 +165,9 @@ api: {payments: {url: "https://pay.test"}}`)
 	}
 }
 
-// checkBootExample relies on test/sql, which builds today's example with Maven and runs it.
-func checkBootExample(t *testing.T, dir string) {
-	if sumOfFiles(t, dir+"/src") != sumOfFiles(t, Root(t)+"/examples/spring-boot/src") {
-		t.Error("today's example differs, so nothing runs this one any more. Let test/sql run both")
-	}
+// compileBootExample leaves the run to TestBootReleasedExamples in test/sql, which takes minutes.
+func compileBootExample(t *testing.T, dir string) {
+	jvm.ClassPath(counterparts.Need(t, "spring-boot-3.5").Jars).Compile(t, dir+"/src/main/java")
 }
 
 func runPostgresExample(t *testing.T, r Release, dir string) {

@@ -1,10 +1,13 @@
 package sql_test
 
 import (
+	"cmp"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -33,16 +36,27 @@ func TestBootGuideQuotesExample(t *testing.T) {
 }
 
 // If this fails, a reader of the guide gets two invoices with one number, or can't start during an outage.
-func TestBootExample(t *testing.T) {
-	steps := page.Code(page.Section(bootGuide(t), "Try it"), "sh")
+func TestBootExample(t *testing.T) { tryShop(t, bootGuide(t), "") }
+
+// If this fails, an application's tests need a cluster. Maven has run them during the build.
+func TestBootExampleTests(t *testing.T) {
+	report := bootFile(t, newBootStage(t, 1).built+"/"+bootExample+"/target/surefire-reports/example.ShopTest.txt")
+	checkHas(t, report, "Tests run: 2, Failures: 0, Errors: 0, Skipped: 0")
+}
+
+// tryShop follows a guide. Its example is in the source of a release, or today's if released is empty.
+func tryShop(t *testing.T, guide, released string) {
+	steps := page.Code(page.Section(guide, "Try it"), "sh")
 	setUp, start, protectPostgres, protectMySQL := steps[0], steps[1], steps[2], steps[3]
 	t.Run("postgres", func(t *testing.T) {
 		s := newBootStage(t, 3)
+		s.released = released
 		s.shell("JDBC_URL=$1\n"+setUp, s.addPostgres()+"?user=app")
 		s.runShops(start, protectPostgres)
 	})
 	t.Run("mysql", func(t *testing.T) {
 		s := newBootStage(t, 3)
+		s.released = released
 		s.shell("JDBC_URL=$1\n"+setUp, s.addMySQL()+"?user=shop")
 		s.must("GRANT ALL ON shop.* TO shop")
 		s.runShops(start, protectMySQL)
@@ -69,6 +83,9 @@ func (s *bootStage) runShops(start, protect string) {
 		return strings.Count(frozen.log(), failed) > failures || frozen.hasInvoice()
 	})
 	s.checkInvoiceNumbers()
+	if strings.Contains(protect, "--shared-with") {
+		other.checkPayment()
+	}
 
 	check(t, other.Process.Signal(syscall.SIGTERM))
 	frozen.awaitInvoice()
@@ -104,12 +121,16 @@ type bootShop struct {
 	logFile string
 }
 
-// startShop runs the guide's command. Maven's jar contains Boot 4, so the source is compiled again for another.
+// startShop runs the guide's command. Maven's jar has today's example and Boot 4, so other pairs are
+// compiled again.
 func (s *bootStage) startShop(line string, args ...string) bootShop {
 	java := s.classes.Command("-jar", s.built+"/"+shopJar)
-	if s.boot.Series != "4" {
-		main := s.built + "/" + bootExample + "/src/main/"
-		java = append(s.classes.Compile(s.t, main+"java"), main+"resources").Command("example.Shop", "--spring.main.web-application-type=none")
+	if s.boot.Series != "4" || s.released != "" {
+		source := cmp.Or(s.released, s.built) + "/" + bootExample
+		java = append(s.classes.Compile(s.t, source+"/src/main/java"), source+"/src/main/resources").Command("example.Shop")
+		if !strings.Contains(bootFile(s.t, source+"/pom.xml"), "spring-boot-starter-web") {
+			args = append(args, "--spring.main.web-application-type=none")
+		}
 	}
 	log, err := os.CreateTemp(s.dir, "log")
 	check(s.t, err)
@@ -141,6 +162,20 @@ func (b bootShop) awaitLog(part string) {
 func (b bootShop) hasInvoice() (found bool) {
 	check(b.s.t, b.s.db.QueryRow(fmt.Sprint("SELECT COUNT(*) > 0 FROM invoices WHERE amount = 12 AND pid = ", b.Process.Pid)).Scan(&found))
 	return found
+}
+
+// checkPayment lets a request change the job's table.
+func (b bootShop) checkPayment() {
+	t := b.s.t
+	port := regexp.MustCompile(`Tomcat started on port (\d+)`).FindStringSubmatch(b.log())[1]
+	response, err := http.Post("http://127.0.0.1:"+port+"/invoices/1/payment", "", nil)
+	check(t, err)
+	defer response.Body.Close()
+	var paid int
+	check(t, b.s.db.QueryRow("SELECT COUNT(*) FROM invoices WHERE paid").Scan(&paid))
+	if paid != 1 {
+		t.Errorf("%d invoices are paid after a request that got %s", paid, response.Status)
+	}
 }
 
 func (b bootShop) awaitInvoice() {

@@ -62,6 +62,7 @@ type bootStage struct {
 	db      *sql.DB
 
 	runsWith *regexp.Regexp // the jars that cases get, or nil for all
+	released string         // the source of the release whose example runs, or empty for today's
 }
 
 func newBootStage(t *testing.T, nodes int) *bootStage {

@@ -13,6 +13,7 @@ class Invoice {
   private String id = UUID.randomUUID().toString();
   private long number;
   private int amount;
+  private boolean paid;
   private long pid = ProcessHandle.current().pid();
 
   protected Invoice() {}
@@ -20,5 +21,13 @@ class Invoice {
   Invoice(long number, int amount) {
     this.number = number;
     this.amount = amount;
+  }
+
+  boolean isPaid() {
+    return paid;
+  }
+
+  void pay() {
+    paid = true;
   }
 }

@@ -1,11 +1,12 @@
 package example;
 
+import java.util.concurrent.ExecutionException;
 import net.javacrumbs.shedlock.spring.annotation.SchedulerLock;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.springframework.scheduling.annotation.Scheduled;
+import org.springframework.scheduling.concurrent.ThreadPoolTaskExecutor;
 import org.springframework.stereotype.Component;
-import org.springframework.transaction.annotation.Transactional;
 
 @Component
 class InvoiceJob {
@@ -13,19 +14,25 @@ class InvoiceJob {
 
   private final Invoices invoices;
   private final Billing billing;
+  private final ThreadPoolTaskExecutor printers;
 
-  InvoiceJob(Invoices invoices, Billing billing) {
+  InvoiceJob(Invoices invoices, Billing billing, ThreadPoolTaskExecutor printers) {
     this.invoices = invoices;
     this.billing = billing;
+    this.printers = printers;
   }
 
-  @Scheduled(fixedDelay = 1000)
+  @Scheduled(fixedDelayString = "${billing.pause:1s}", initialDelayString = "${billing.pause:1s}")
   @SchedulerLock(name = "invoices")
-  @Transactional
-  public void bill() throws InterruptedException {
+  public void bill() throws InterruptedException, ExecutionException {
     long number = invoices.count() + 1;
+    printers.submit(() -> print(number)).get();
+  }
+
+  /** Runs in another thread, which has the job's token because of fencekv.strict-fencing. */
+  private Invoice print(long number) throws InterruptedException {
     LOG.info("preparing invoice {}", number);
     Thread.sleep(billing.work().toMillis());
-    invoices.save(new Invoice(number, billing.amount()));
+    return invoices.save(new Invoice(number, billing.amount()));
   }
 }

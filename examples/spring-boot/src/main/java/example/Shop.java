@@ -4,7 +4,9 @@ import net.javacrumbs.shedlock.spring.annotation.EnableSchedulerLock;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.boot.context.properties.ConfigurationPropertiesScan;
+import org.springframework.context.annotation.Bean;
 import org.springframework.scheduling.annotation.EnableScheduling;
+import org.springframework.scheduling.concurrent.ThreadPoolTaskExecutor;
 
 /** An ordinary application. Only its pom.xml and application.yaml mention fencekv. */
 @SpringBootApplication
@@ -14,5 +16,12 @@ import org.springframework.scheduling.annotation.EnableScheduling;
 public class Shop {
   public static void main(String[] args) {
     SpringApplication.run(Shop.class, args);
+  }
+
+  @Bean
+  ThreadPoolTaskExecutor printers() {
+    var printers = new ThreadPoolTaskExecutor();
+    printers.setCorePoolSize(2);
+    return printers;
   }
 }
