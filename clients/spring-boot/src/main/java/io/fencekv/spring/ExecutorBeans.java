@@ -10,6 +10,7 @@ import java.util.function.Supplier;
 import org.springframework.aop.Advisor;
 import org.springframework.aop.interceptor.AsyncExecutionAspectSupport;
 import org.springframework.beans.DirectFieldAccessor;
+import org.springframework.beans.InvalidPropertyException;
 import org.springframework.scheduling.annotation.AsyncAnnotationBeanPostProcessor;
 import org.springframework.util.function.SingletonSupplier;
 
@@ -22,6 +23,7 @@ final class ExecutorBeans {
   private final FencedExecutor fencing;
   private final Set<String> passing = ConcurrentHashMap.newKeySet();
   private volatile Supplier<?> asyncExecutor = () -> null;
+  private volatile boolean asyncIsHidden;
 
   ExecutorBeans(FencekvProperties settings, Beans beans) {
     this.settings = settings;
@@ -43,13 +45,19 @@ final class ExecutorBeans {
    * one, and Spring does if it can't choose among the beans. Only private fields lead to it.
    */
   void adaptAsync(Object bean) {
-    Object advice = bean;
-    if (bean instanceof AsyncAnnotationBeanPostProcessor) {
-      advice = ((Advisor) new DirectFieldAccessor(bean).getPropertyValue("advisor")).getAdvice();
+    try {
+      if (bean instanceof AsyncAnnotationBeanPostProcessor) {
+        Object advisor = new DirectFieldAccessor(bean).getPropertyValue("advisor");
+        adaptAdvice(((Advisor) advisor).getAdvice());
+      } else if (bean instanceof AsyncExecutionAspectSupport) {
+        adaptAdvice(bean);
+      }
+    } catch (InvalidPropertyException e) {
+      asyncIsHidden = true;
     }
-    if (!(advice instanceof AsyncExecutionAspectSupport)) {
-      return;
-    }
+  }
+
+  private void adaptAdvice(Object advice) {
     var fields = new DirectFieldAccessor(advice);
     Supplier<?> chosen = (Supplier<?>) fields.getPropertyValue(DEFAULT_EXECUTOR);
     asyncExecutor = chosen;
@@ -64,6 +72,9 @@ final class ExecutorBeans {
 
   List<String> gaps() {
     List<String> gaps = new ArrayList<>();
+    if (asyncIsHidden) {
+      gaps.add("the executor of @Async is unknown in this version of Spring\nUpgrade the starter.");
+    }
     if (!settings.strictFencing()) {
       Object executor = findAsyncExecutor();
       if (isUnmanaged(executor) && !FencedExecutor.passesLeases(executor)) {

@@ -1,12 +1,8 @@
 package io.fencekv.spring;
 
 import io.fencekv.Fencekv;
-import java.util.Arrays;
 import net.javacrumbs.shedlock.core.LockProvider;
-import org.apache.commons.logging.LogFactory;
-import org.springframework.beans.factory.BeanFactoryUtils;
 import org.springframework.beans.factory.ObjectProvider;
-import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
@@ -14,7 +10,6 @@ import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.ssl.SslBundles;
-import org.springframework.context.ApplicationContext;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Conditional;
@@ -57,34 +52,30 @@ public final class FencekvAutoConfiguration {
   @ConditionalOnClass(LockProvider.class)
   static class ShedLock {
     @Bean
+    @Lazy
+    JobLocks fencekvJobLocks(
+        Fencekv client, FencekvProperties settings, Fencing fencing, ClientLife life) {
+      return new JobLocks(newProvider(client, settings, fencing, life));
+    }
+
+    @Bean
     @ConditionalOnMissingBean(LockProvider.class)
     LockProvider fencekvLockProvider(
         Fencekv client, FencekvProperties settings, Fencing fencing, ClientLife life) {
-      var provider = new FencekvLockProvider(client, settings, fencing.gaps(), life);
-      return settings.shedlockKeepAlive() ? provider.keptAlive() : provider;
+      return newProvider(client, settings, fencing, life);
     }
 
-    /** With a provider that was left in place, jobs would seem fenced, but have no token. */
     @Bean
-    SmartInitializingSingleton fencekvLockProviderCheck(
-        FencekvProperties settings, ApplicationContext context) {
-      String prefix = settings.shedlockPrefix();
-      boolean fencesJobs = settings.isFenced(prefix)
-          || settings.fencedLocks().stream().anyMatch(lock -> lock.startsWith(prefix));
-      return () -> {
-        boolean onlyOurs = Arrays.stream(
-                BeanFactoryUtils.beanNamesForTypeIncludingAncestors(context, LockProvider.class))
-            .allMatch("fencekvLockProvider"::equals);
-        if (settings.fencedLocks().isEmpty() || onlyOurs) {
-          return;
-        }
-        if (fencesJobs) {
-          throw new IllegalStateException("fencekv.fenced-locks has jobs under " + prefix
-              + ", but another LockProvider locks them\nRemove that bean.");
-        }
-        LogFactory.getLog(FencekvLockProvider.class)
-            .warn("no job of ShedLock is fenced, because the application has its own LockProvider");
-      };
+    static OwnProviders fencekvLockProviderCheck(
+        Environment environment, ConfigurableListableBeanFactory beans) {
+      var settings = FencekvProperties.from(Binder.get(environment));
+      return new OwnProviders(settings, new Beans(beans, true));
+    }
+
+    private static LockProvider newProvider(
+        Fencekv client, FencekvProperties settings, Fencing fencing, ClientLife life) {
+      var provider = new FencekvLockProvider(client, settings, fencing.gaps(), life);
+      return settings.shedlockKeepAlive() ? provider.keptAlive() : provider;
     }
   }
 }

@@ -34,6 +34,11 @@ final class SwitchedOffAutoConfiguration {
   @ConditionalOnClass(LockProvider.class)
   @Conditional(Switch.Off.class)
   static class ShedLock {
+    @Bean
+    JobLocks fencekvJobLocks() {
+      return new JobLocks(fencekvLockProvider());
+    }
+
     /** Granting each lock would run a job on all instances, and denying it would hide why. */
     @Bean
     @ConditionalOnMissingBean
