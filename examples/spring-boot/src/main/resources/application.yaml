@@ -3,6 +3,7 @@ spring:
     import: fencekv:cfg/shop/;optional:secrets/shop/
 fencekv:
   cache-dir: cache
+  strict-cache: true
   shedlock-prefix: jobs/shop/
   fenced-locks: [jobs/shop/invoices]
   strict-fencing: true
