@@ -20,6 +20,11 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.RejectedExecutionHandler;
+import java.util.concurrent.ThreadFactory;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Consumer;
 import java.util.stream.Stream;
@@ -169,6 +174,44 @@ final class Gaps extends Cases {
   }
 
   @Import(Base.class)
+  static class Wrapped {
+    @Bean
+    DataSource inner() {
+      return pool("FIRST_URL");
+    }
+
+    @Bean
+    DataSource dataSource(ApplicationContext app) {
+      return new LazyConnectionDataSourceProxy(app.getBean("inner", DataSource.class));
+    }
+  }
+
+  @Import({Base.class, OnePool.class})
+  static class OwnThreadPool {
+    @Bean
+    Executor workers() {
+      return new WithoutDecorator();
+    }
+  }
+
+  static class WithoutDecorator extends ThreadPoolTaskExecutor {
+    private static final long serialVersionUID = 1;
+    private transient ThreadPoolExecutor pool;
+
+    @Override
+    protected ExecutorService initializeExecutor(ThreadFactory threads,
+        RejectedExecutionHandler refusals) {
+      pool = new ThreadPoolExecutor(1, 1, 0, TimeUnit.SECONDS, new LinkedBlockingQueue<>());
+      return pool;
+    }
+
+    @Override
+    public ThreadPoolExecutor getThreadPoolExecutor() {
+      return pool;
+    }
+  }
+
+  @Import(Base.class)
   static class Routed {
     @Bean
     DataSource dataSource() {
@@ -299,6 +342,18 @@ final class Gaps extends Cases {
       app.getBean(Jobs.class).fenced(() -> Stream.of("dataSource", "second", "lazy", "dataSource")
           .forEach(pool -> insert(app, pool, "in time")));
       expect(0, lateRows(app, id -> insert(app, "second", id)));
+    }
+  }
+
+  public void wrapperOfAnUnfencedPoolIsFenced() {
+    try (var app = logged(Wrapped.class, FENCED, STRICT, "fencekv.unfenced=inner")) {
+      expect(0, lateRows(app, id -> insert(app, "dataSource", id)));
+    }
+  }
+
+  public void executorThatIgnoresItsDecorator() {
+    try (var app = logged(OwnThreadPool.class, FENCED, STRICT)) {
+      expect(0, lateAsyncRows(app));
     }
   }
 

@@ -7,6 +7,8 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.RejectedExecutionHandler;
+import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.TimeUnit;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.aopalliance.intercept.MethodInvocation;
@@ -17,6 +19,7 @@ import org.springframework.core.task.SyncTaskExecutor;
 import org.springframework.core.task.TaskDecorator;
 import org.springframework.scheduling.concurrent.SimpleAsyncTaskScheduler;
 import org.springframework.scheduling.concurrent.ThreadPoolTaskExecutor;
+import org.springframework.util.ReflectionUtils;
 
 /**
  * Lets an executor run each task under the fenced leases of the thread that submits it. A task that
@@ -124,8 +127,16 @@ final class FencedExecutor implements MethodInterceptor {
   }
 
   private static boolean hasDecoratorField(Object executor) {
-    return !AopUtils.isAopProxy(executor)
+    return !AopUtils.isAopProxy(executor) && !buildsOwnPool(executor)
         && new DirectFieldAccessor(executor).getPropertyType(DECORATOR) == TaskDecorator.class;
+  }
+
+  /** Only the pool that Spring builds applies the decorator. */
+  private static boolean buildsOwnPool(Object executor) {
+    return executor instanceof ThreadPoolTaskExecutor
+        && ReflectionUtils.findMethod(executor.getClass(), "initializeExecutor",
+            ThreadFactory.class, RejectedExecutionHandler.class)
+            .getDeclaringClass() != ThreadPoolTaskExecutor.class;
   }
 
   private static Optional<TaskDecorator> decoratorOf(Object executor) {

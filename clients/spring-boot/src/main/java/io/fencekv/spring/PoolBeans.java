@@ -27,14 +27,16 @@ final class PoolBeans {
     List<DataSource> targets = PoolTargets.of(pool);
     // Each target must then accept a registration, which a read replica doesn't. So it is a choice.
     boolean eachTarget = settings.strictFencing() || targets.stream().anyMatch(this::isDeclared);
-    if (eachTarget && PoolTargets.isPlainRouter(pool)) {
+    // To leave the fencing to targets that are all exempt would switch it off.
+    boolean allExempt = !targets.isEmpty() && targets.stream().allMatch(this::isExempt);
+    if (eachTarget && !allExempt && PoolTargets.isPlainRouter(pool)) {
       return FencedPool.wrap(pool, () -> {
         DataSource target = PoolTargets.current(pool, this::isDeclared);
         return isDeclared(target) || target instanceof LeaseAwareDataSource ? target
             : FencedPool.aware(target, settings);
       });
     }
-    if (!targets.isEmpty() && targets.stream().allMatch(this::isDeclared)) {
+    if (!targets.isEmpty() && !allExempt && targets.stream().allMatch(this::isDeclared)) {
       return pool;
     }
     if (PoolTargets.routes(pool)) {
@@ -83,6 +85,10 @@ final class PoolBeans {
     }
     List<DataSource> targets = PoolTargets.of(pool);
     return !targets.isEmpty() && targets.stream().allMatch(this::isCovered);
+  }
+
+  private boolean isExempt(DataSource pool) {
+    return beans.isAmong(settings.unfenced(), pool) && !beans.isAmong(settings.dataSource(), pool);
   }
 
   private boolean isDeclared(DataSource pool) {
