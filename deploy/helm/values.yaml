@@ -84,6 +84,7 @@ serviceAccount:
 
 # By default the pods meet the restricted Pod Security Standard, with 65532 as user, group and
 # fsGroup. A field of these two values replaces the default's, null removes it, and {} removes all.
+# Helm 4 mishandles null in a parent chart's own values.yaml, so use {} there.
 # A node reads its Secrets through fsGroup, so remove that only if the platform sets it, as
 # OpenShift does:
 # podSecurityContext: {runAsUser: null, runAsGroup: null, fsGroup: null}
