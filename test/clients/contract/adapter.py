@@ -175,7 +175,9 @@ def main():
     time.monotonic = time.time = lambda: now
     time.sleep, socket.socket = sleep, Socket
     threading.Thread.start, queue.SimpleQueue = start_thread, Queue
-    fencekv._cancel.threading = SimpleNamespace(Event=Event, Lock=threading.Lock)
+    fencekv._cancel.threading = SimpleNamespace(
+        Event=Event, Lock=threading.Lock, get_ident=threading.get_ident
+    )
     kv = last = None
     while line := sys.stdin.readline():
         order = json.loads(line)
