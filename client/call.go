@@ -184,6 +184,7 @@ func (c *Client) repeat(ctx context.Context, op *Call, s retryState, start time.
 	if op.RetryDuringWait {
 		patience += op.Wait
 	}
+	var beforeLate tryResult // the last failure before a round that began too late to expect a response
 	for tries, received := 1, start; ; tries++ {
 		var endpoint target
 		if endpoint, op.hasSpare = c.endpoints.next(op.routing(), s.tried); tries == 1 {
@@ -217,13 +218,20 @@ func (c *Client) repeat(ctx context.Context, op *Call, s retryState, start time.
 			return a, op.finalError(endpoint.url, err, false, !c.sealRefused(ctx, op, op.scope))
 		case d.step == stepFail:
 			return last.answer, op.finalError(last.endpoint.url, last.err, false, s.inDoubt)
-		case s.inDoubt && op.AtMostOnce || ctx.Err() != nil || !time.Now().Before(op.deadline):
-		case d.pause == 0 || c.pause(ctx, op, earlier(received.Add(patience), op.deadline), d.pause):
+		case s.inDoubt && op.AtMostOnce || ctx.Err() != nil:
+		case !time.Now().Before(op.deadline):
+			if !s.inDoubt && beforeLate.err != nil {
+				result = s.explain(beforeLate)
+			}
+		case d.pause == 0:
 			continue
-		case !s.inDoubt && s.report.err != nil:
-			result = s.report
-		case !s.inDoubt && s.fault.err != nil:
-			result = s.fault
+		case c.pause(ctx, op, earlier(received.Add(patience), op.deadline), d.pause):
+			if time.Until(op.deadline) < minContact {
+				beforeLate = result
+			}
+			continue
+		case !s.inDoubt:
+			result = s.explain(result)
 		}
 		return result.answer, op.finalError(result.endpoint.url, result.err, true, s.inDoubt)
 	}

@@ -110,6 +110,17 @@ func (s retryState) next(op *Call, r tryResult, endsRound bool, jitter float64) 
 	}
 }
 
+// explain returns the failure that tells the caller most when the time is over.
+func (s retryState) explain(last tryResult) tryResult {
+	switch {
+	case s.report.err != nil:
+		return s.report
+	case s.fault.err != nil:
+		return s.fault
+	}
+	return last
+}
+
 // excuses reports whether the same target gets another try, because this process was paused. That happens only
 // once, or a process that is always late would never leave a frozen node.
 func (s retryState) excuses(err error) bool { return !s.excused && errors.Is(err, errPaused) }
