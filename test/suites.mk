@@ -1,7 +1,7 @@
 # For make suite NAME=…. .ci/run full runs all but the last four.
-.PHONY: system races platforms compat lint starter chart deploy sql ui modules conformance matrix openapi telegraf otelcol traefik
+.PHONY: system races platforms compat lint chart deploy sql ui modules conformance matrix openapi telegraf otelcol traefik
 
-system: $(BUILT) ## real processes with real programs: pages, proxies, disks, faults, Java, Python and JavaScript
+system: $(BUILT) ## real processes with real programs: pages, proxies, disks, faults, Java, Spring Boot, Python and JavaScript
 	@$(MAKE) --no-print-directory -f Makefile -f test/suites.mk -k -j 2 $(SYSTEM:./test/%=system/%) system/bulk
 
 # Nodes are processes without the race detector. It can only check the Go client inside a test, which
@@ -33,12 +33,6 @@ lint: ## shellcheck, flake8, mypy, ESLint, tsc, checkstyle and javac; fails if o
 	$(GO) run ./test/tools/lint scripts
 	$(MAKE) --no-print-directory jar JAVACFLAGS=-Werror
 	$(GO) test ./test/tools/lint -count=1 -args -tools
-
-# Maven works on a copy, so that it leaves nothing in the source.
-starter: ## compiles the Spring Boot starter with Maven, and fails for a warning; the matrix tests it
-	copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && \
-		cp -R clients/pom.xml clients/java clients/spring-boot "$$copy" && rm -rf "$$copy"/*/target && \
-		MAVEN_OPTS="$$MAVEN_OPTS -XX:TieredStopAtLevel=1 -XX:+UseSerialGC" mvn --batch-mode --quiet --file "$$copy" -Dmaven.compiler.failOnWarning compile
 
 chart: $(BUILT) ## installs Helm, renders the chart, and checks its values and refusals; the matrix also deploys it
 	test/kit/counterparts/install helm-4.2

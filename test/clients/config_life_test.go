@@ -4,7 +4,6 @@ package clients
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -27,25 +26,28 @@ var life = []struct {
 	{"reload", (*lifeStory).reloads},
 	{"outage", (*lifeStory).catchesUp},
 	{"stop", (*lifeStory).stops},
+	{"start during an outage", (*lifeStory).startsFromCache},
 	{"start from production's cache", (*lifeStory).warnsOfForeignCache},
 	{"refuse production's cache", (*lifeStory).refusesForeignCache},
 	{"replace production's cache", (*lifeStory).replacesForeignCache},
 }
 
-// If this fails, an event of ordinary life has different results in the clients and in exec. TestConfig has the
-// cases that only clients have.
+// If this fails, an event of ordinary life has different results in the clients, the starter and exec.
+// TestConfig has the cases that only clients have.
 func TestLife(t *testing.T) {
 	production := startConfigNode(t)
 	local := harness.Start(t, 1).Nodes[0]
 	harness.Await(t, "cluster level 4", func() bool { return local.Status(t).Level >= 4 })
-	programs := maps.Clone(configPrograms)
-	programs["exec"] = execProgram
-	delete(programs, "asyncio") // it wraps Python's follower
-	for name, program := range programs {
+	columns := map[string]func(*lifeStory){"exec": (*lifeStory).useExec, "starter": (*lifeStory).useStarter}
+	for name, program := range configPrograms {
+		columns[name] = func(s *lifeStory) { s.program = program }
+	}
+	delete(columns, "asyncio") // it wraps Python's follower
+	for name, chooseProgram := range columns {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := &lifeStory{configService: newConfigService(t, production), local: local, isExec: name == "exec"}
-			s.program = program
+			s := &lifeStory{configService: newConfigService(t, production), local: local}
+			chooseProgram(s)
 			for _, row := range life {
 				t.Log(row.name)
 				row.run(s)
@@ -56,9 +58,15 @@ func TestLife(t *testing.T) {
 
 type lifeStory struct {
 	*configService
-	local  *harness.Node // has none of the service's keys
-	isExec bool
-	p      *consumer
+	local    *harness.Node // has none of the service's keys
+	isExec   bool
+	stopCode int // the exit code after SIGTERM
+	p        *consumer
+}
+
+func (s *lifeStory) useExec() {
+	s.program = execProgram
+	s.isExec = true
 }
 
 func (s *lifeStory) startsWithSharedCache() {
@@ -102,6 +110,12 @@ func (s *lifeStory) stops() {
 	}
 }
 
+func (s *lifeStory) startsFromCache() {
+	s.gate.setFaults([]fault{{Match: "GET /v1/", Do: "lose-request", Times: -1}})
+	s.p = s.startWith("production", "TIMEOUT_MS=300")
+	s.terminate("production")
+}
+
 func (s *lifeStory) warnsOfForeignCache() {
 	s.node = s.local
 	s.env = append(s.env, "FENCEKV_ADDR="+s.local.URL, "FENCEKV_AUTH_TOKEN=")
@@ -117,10 +131,12 @@ func (s *lifeStory) warnsOfForeignCache() {
 
 func (s *lifeStory) refusesForeignCache() {
 	s.p = s.start()
-	if !s.isExec {
+	if s.isExec {
+		s.awaitExit(125)
+	} else {
 		s.prints(s.p, fmt.Sprint("failed ", wire.CodeKeyNotFound))
+		s.awaitExit(1)
 	}
-	s.awaitExit(false)
 	s.hasNamedBothClusters()
 }
 
@@ -154,16 +170,16 @@ func (s *lifeStory) terminate(mode string) {
 	s.t.Helper()
 	s.check(s.p.cmd.Process.Signal(syscall.SIGTERM))
 	s.expect(s.p, "stopped", mode)
-	s.awaitExit(true)
+	s.awaitExit(s.stopCode)
 }
 
-func (s *lifeStory) awaitExit(succeeds bool) {
+func (s *lifeStory) awaitExit(want int) {
 	s.t.Helper()
 	if line, open := receive(s.t, s.p.name+" exits", s.p.shown); open {
 		s.t.Fatalf("%s has also printed %q", s.p.name, line)
 	}
-	if err := s.p.cmd.Wait(); (err == nil) != succeeds {
-		s.t.Fatalf("%s has ended with the error %v", s.p.name, err)
+	if err := s.p.cmd.Wait(); s.p.cmd.ProcessState.ExitCode() != want {
+		s.t.Fatalf("%s has ended with the error %v, want the code %d", s.p.name, err, want)
 	}
 }
 

@@ -2,8 +2,6 @@ package sql_test
 
 import (
 	"database/sql"
-	"errors"
-	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -14,40 +12,17 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/fencekv/fencekv/internal/version"
 	"github.com/fencekv/fencekv/test/kit/counterparts"
 	"github.com/fencekv/fencekv/test/kit/harness"
 	"github.com/fencekv/fencekv/test/kit/jvm"
 )
 
-const (
-	bootExample = "examples/spring-boot"
-	bootProject = `<project><modelVersion>4.0.0</modelVersion><groupId>test</groupId><artifactId>all</artifactId><version>0</version>
-		<packaging>pom</packaging><modules><module>clients</module><module>` + bootExample + `</module></modules></project>`
-	quickJVM = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
-)
+const bootExample = "examples/spring-boot"
 
-// mavenPath is the PATH before TestMain adds the pinned JDK. That one lacks the certificates that the machine
-// trusts, so Maven could download nothing through a company's mirror.
-var mavenPath = os.Getenv("PATH")
-
-// bootBuild builds a copy of the client, the starter and the example with Maven, and returns its folder.
-// It installs none of them into the user's repository.
+// bootBuild builds the client, the starter and the example, and returns their folder.
 var bootBuild = sync.OnceValues(func() (string, error) {
 	dir := filepath.Join(sharedDir, "maven")
-	var err error
-	for _, folder := range []string{"clients", bootExample} {
-		err = errors.Join(err, os.CopyFS(filepath.Join(dir, folder), os.DirFS("../../"+folder)))
-	}
-	if err := errors.Join(err, os.WriteFile(dir+"/pom.xml", []byte(bootProject), 0o644)); err != nil {
-		return "", err
-	}
-	build := exec.Command("sh", "-ec", "rm -rf ./*/*/target; mvn --batch-mode --quiet -Dmaven.compiler.failOnWarning package")
-	build.Dir, build.Env = dir, append(os.Environ(), "PATH="+mavenPath, "MAVEN_OPTS="+quickJVM)
-	if output, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("mvn: %w\n%s", err, output)
-	}
-	return dir, nil
+	return dir, jvm.BuildStarter("../..", dir, bootExample)
 })
 
 // bootStage is a cluster with TLS and access control, and a folder in which its administrator works.
@@ -77,10 +52,7 @@ func newBootStage(t *testing.T, nodes int) *bootStage {
 	t.Setenv(harness.BinaryVariable, bin+"/fencekv")
 
 	s := &bootStage{t: t, boot: boot, built: built, dir: t.TempDir(), env: []string{"PATH=" + bin + ":" + os.Getenv("PATH")}}
-	s.classes = append(jvm.ClassPath{
-		built + "/clients/java/target/fencekv-" + version.Number + ".jar",
-		built + "/clients/spring-boot/target/fencekv-spring-boot-starter-" + version.Number + ".jar",
-	}, boot.Jars...)
+	s.classes = append(jvm.Starter(built), boot.Jars...)
 	s.shell("fencekv tls init tls --node n1=127.0.0.1 --client web --client next")
 	files, ca := s.dir+"/tls/nodes/n1/", s.dir+"/tls/ca.pem"
 	s.cluster = harness.StartProtected(t, nodes, harness.Steady,

@@ -1,0 +1,48 @@
+package jvm
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	release "github.com/fencekv/fencekv/internal/version"
+)
+
+const mavenProject = `<project><modelVersion>4.0.0</modelVersion><groupId>test</groupId><artifactId>all</artifactId>
+	<version>0</version><packaging>pom</packaging><modules><module>%s</module></modules></project>`
+
+// mavenPath is the PATH before a test adds a pinned JDK. That one lacks the certificates that the machine
+// trusts, so Maven could download nothing through a company's mirror.
+var mavenPath = os.Getenv("PATH")
+
+// BuildStarter copies the client, the Spring Boot starter and further Maven projects from the source tree into
+// dir, and builds them there. A warning is an error. Nothing is installed into the user's repository.
+func BuildStarter(source, dir string, projects ...string) error {
+	projects = append([]string{"clients/java", "clients/spring-boot"}, projects...)
+	for _, project := range projects {
+		if err := os.CopyFS(filepath.Join(dir, project), os.DirFS(filepath.Join(source, project))); err != nil {
+			return err
+		}
+	}
+	pom := fmt.Appendf(nil, mavenProject, strings.Join(projects, "</module><module>"))
+	if err := os.WriteFile(filepath.Join(dir, "pom.xml"), pom, 0o644); err != nil {
+		return err
+	}
+	build := exec.Command("sh", "-ec", "rm -rf ./*/*/target; mvn --batch-mode --quiet -Dmaven.compiler.failOnWarning package")
+	build.Dir = dir
+	build.Env = append(os.Environ(), "PATH="+mavenPath, "MAVEN_OPTS="+os.Getenv("MAVEN_OPTS")+" "+strings.Join(quickStart, " "))
+	if output, err := build.CombinedOutput(); err != nil {
+		return fmt.Errorf("mvn: %w\n%s", err, output)
+	}
+	return nil
+}
+
+// Starter returns the jars of the client and the starter that [BuildStarter] has left in dir.
+func Starter(dir string) ClassPath {
+	return ClassPath{
+		dir + "/clients/java/target/fencekv-" + release.Number + ".jar",
+		dir + "/clients/spring-boot/target/fencekv-spring-boot-starter-" + release.Number + ".jar",
+	}
+}
