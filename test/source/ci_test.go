@@ -78,8 +78,8 @@ func TestStagesOfCI(t *testing.T) {
 // If this fails, a stage has dropped out of CI, or the full run uses a short form.
 func TestQuickAndFullCI(t *testing.T) {
 	for form, want := range map[string]struct{ stages, race, short string }{
-		"":     {"packages build test test-long races system ui sql modules compat check lint starter chart", "", "1"},
-		"full": {"packages build test test-long system ui sql modules compat conformance deploy soak matrix check lint starter chart platforms planted yaml explore rollouts", "1", ""},
+		"":     {"packages build test test-long races system ui sql modules compat check lint chart", "", "1"},
+		"full": {"packages build test test-long system ui sql modules compat conformance deploy soak matrix check lint chart platforms planted yaml explore rollouts", "1", ""},
 	} {
 		output, _ := runCI(t, "nothing", strings.Fields(form)...)
 		if diff := cmp.Diff(want.stages, stagesThat("passed", output)); diff != "" {

@@ -6,8 +6,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-
-	release "github.com/fencekv/fencekv/internal/version"
 )
 
 const mavenProject = `<project><modelVersion>4.0.0</modelVersion><groupId>test</groupId><artifactId>all</artifactId>
@@ -41,8 +39,6 @@ func BuildStarter(source, dir string, projects ...string) error {
 
 // Starter returns the jars of the client and the starter that [BuildStarter] has left in dir.
 func Starter(dir string) ClassPath {
-	return ClassPath{
-		dir + "/clients/java/target/fencekv-" + release.Number + ".jar",
-		dir + "/clients/spring-boot/target/fencekv-spring-boot-starter-" + release.Number + ".jar",
-	}
+	jars, _ := filepath.Glob(dir + "/clients/*/target/*.jar") // without them, nothing compiles
+	return jars
 }
