@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,8 +38,8 @@ func (c devConfig) validate() error {
 
 // runDev runs a cluster of real processes until ctx ends. It restarts a node that died, so that
 // people can kill one and watch the others continue.
-func runDev(ctx context.Context, cfg devConfig, stdout, stderr io.Writer) error {
-	if err := cfg.validate(); err != nil {
+func runDev(ctx context.Context, a *cli.App, cfg devConfig) error {
+	if err := cmp.Or(cfg.validate(), cfg.checkNoneAdded()); err != nil {
 		return err
 	}
 	dir, temporary := cfg.Data, cfg.Data == ""
@@ -58,20 +59,35 @@ func runDev(ctx context.Context, cfg devConfig, stdout, stderr io.Writer) error 
 	starting, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	if err := cluster.Start(starting); err != nil {
-		cluster.ShowLogs(stderr)
+		cluster.ShowLogs(a.Stderr)
 		_ = cluster.Stop(5 * time.Second)
 		return err
 	}
-	announceDev(cluster, dir, temporary, time.Since(began), stdout)
+	if err := announceDev(a, cluster, dir, temporary, time.Since(began)); err != nil {
+		return errors.Join(err, cluster.Stop(5*time.Second))
+	}
+	notes := a.Stdout
+	if a.Flags.Output == cli.AsJSON {
+		notes = a.Stderr
+	}
 	for _, node := range cluster.Nodes {
-		go keepUp(ctx, node, stdout)
+		go keepUp(ctx, node, notes)
 	}
 	<-ctx.Done()
-	fmt.Fprintln(stdout, "\nstopping …")
+	fmt.Fprintln(notes, "\nstopping …")
 	return cluster.Stop(20 * time.Second)
 }
 
-func announceDev(c *local.Cluster, dir string, temporary bool, took time.Duration, stdout io.Writer) {
+// announceAsJSON prints the line that fixtures wait for.
+func announceAsJSON(a *cli.App, c *local.Cluster, dir string) error {
+	return a.ShowResult(map[string]string{"addr": strings.Join(c.Endpoints(), ","), "data": dir}, nil)
+}
+
+func announceDev(a *cli.App, c *local.Cluster, dir string, temporary bool, took time.Duration) error {
+	if a.Flags.Output == cli.AsJSON {
+		return announceAsJSON(a, c, dir)
+	}
+	stdout := a.Stdout
 	fmt.Fprintf(stdout, "%d nodes ready in %s\n\n", len(c.Nodes), took.Round(10*time.Millisecond))
 	for _, n := range c.Nodes {
 		fmt.Fprintf(stdout, "  %s  %s  log %s\n", n.Name, n.Endpoint(), n.Log)
@@ -87,6 +103,7 @@ func announceDev(c *local.Cluster, dir string, temporary bool, took time.Duratio
 	fmt.Fprintf(stdout, "  curl -i -X PUT %s/v1/kv/hello -d world\n", first)
 	fmt.Fprintf(stdout, "  curl -s %s/v1/kv/hello\n", c.Nodes[len(c.Nodes)-1].Endpoint())
 	fmt.Fprintf(stdout, "  export FENCEKV_ADDR=%s\n  fencekv demo\n\nCtrl-C stops all.\n", strings.ReplaceAll(strings.Join(c.Endpoints(), ","), "http://", ""))
+	return nil
 }
 
 // keepUp restarts a node two seconds after its process has ended.
@@ -135,10 +152,10 @@ or a file failed, 126 the command cannot run, 127 no such command.`,
 			switch {
 			case len(args) > 0:
 				return runInSandbox(cmd.Context(), a, cfg.forCommand(cmd))
-			case len(cfg.Loads) > 0 || a.Flags.Output == cli.AsJSON:
+			case len(cfg.Loads) > 0:
 				return serveSandbox(cmd.Context(), a, cfg)
 			}
-			return runDev(cmd.Context(), cfg, a.Stdout, a.Stderr)
+			return runDev(cmd.Context(), a, cfg)
 		},
 	}
 	f := cmd.Flags()

@@ -21,9 +21,7 @@ func serveSandbox(ctx context.Context, a *cli.App, cfg devConfig) error {
 		return err
 	}
 	defer s.close()
-	if a.Flags.Output != cli.AsJSON {
-		announceDev(s.cluster, s.data, cfg.Data == "", time.Since(began), a.Stdout)
-	} else if err := s.announceAsJSON(); err != nil {
+	if err := announceDev(a, s.cluster, s.data, cfg.Data == "", time.Since(began)); err != nil {
 		return err
 	}
 	<-ctx.Done()
@@ -50,7 +48,7 @@ func runInSandbox(ctx context.Context, a *cli.App, cfg devConfig) error {
 		return cli.ExitWith(a, proc.ExitFailed, errInterrupted)
 	}
 	if a.Flags.Output == cli.AsJSON {
-		if err := s.announceAsJSON(); err != nil {
+		if err := announceAsJSON(a, s.cluster, s.data); err != nil {
 			return cli.ExitWith(a, proc.ExitFailed, err)
 		}
 	}

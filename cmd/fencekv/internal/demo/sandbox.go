@@ -39,7 +39,7 @@ type sandbox struct {
 // stop may still release its locks. Call close at the end.
 func openSandbox(ctx context.Context, a *cli.App, cfg devConfig) (*sandbox, error) {
 	files, err := parseLoads(a, cfg.Loads)
-	if err := cmp.Or(cfg.validate(), err, checkKeptNodes(cfg)); err != nil {
+	if err := cmp.Or(cfg.validate(), err, cfg.checkNoneLeftOut(), cfg.checkNoneAdded()); err != nil {
 		return nil, err
 	}
 	scratch, err := makeScratch()
@@ -136,11 +136,6 @@ func (s *sandbox) ownCommand(environ []string, args ...string) proc.Command {
 // addr returns the value for FENCEKV_ADDR.
 func (s *sandbox) addr() string { return strings.Join(s.cluster.Endpoints(), ",") }
 
-// announceAsJSON prints the line that fixtures wait for.
-func (s *sandbox) announceAsJSON() error {
-	return s.app.ShowResult(map[string]string{"addr": s.addr(), "data": s.data}, nil)
-}
-
 // close stops the nodes, and removes the temporary directory.
 func (s *sandbox) close() {
 	s.stopNodes()
@@ -148,19 +143,6 @@ func (s *sandbox) close() {
 	if err := os.RemoveAll(s.scratch); err != nil {
 		cli.Notef(s.app, "fencekv: warning: %v\n", err)
 	}
-}
-
-// checkKeptNodes refuses to start a part of the cluster in --data, which might never elect a leader.
-func checkKeptNodes(cfg devConfig) error {
-	if cfg.Data == "" {
-		return nil
-	}
-	for kept := 9; kept > cfg.Nodes; kept-- {
-		if _, err := os.Stat(local.NewNode(fmt.Sprint("n", kept), cfg.Data, "").Data()); err == nil {
-			return fmt.Errorf("%s has the data of %d nodes\nGive --nodes %[2]d, or another directory.", cfg.Data, kept)
-		}
-	}
-	return nil
 }
 
 // makeScratch returns an absolute path, because the command may change its directory.
