@@ -52,6 +52,12 @@ func tryPytest(t *testing.T, text string) {
 	pytest.Dir = p.dir
 	pytest.Env = append(os.Environ(), "PYTHONPATH="+source, "PYTEST_DISABLE_PLUGIN_AUTOLOAD=1")
 	driveFixture(t, pytest, "2 passed, 1 xfailed")
+
+	// An IDE runs one file from any folder, with the user's own variables.
+	ide := exec.Command(pythons[usable], "-B", "-m", "pytest", filepath.Join(p.dir, "test_report.py"))
+	ide.Dir = t.TempDir()
+	ide.Env = slices.Concat(pytest.Env, []string{"FENCEKV_LOGIN_TOKEN_FILE=expired", "FENCEKV_CACERT=elsewhere.pem"})
+	driveFixture(t, ide, "1 passed")
 }
 
 func tryJUnit(t *testing.T, text string) {

@@ -127,7 +127,8 @@ final class ImportedLayers {
         .map(problem -> "\n" + problem).collect(Collectors.joining());
     return "can't import " + location
         + (cache.isEmpty() ? ", and fencekv.cache-dir has no copy: " : ": ")
-        + failure.getMessage() + cache + "\nIf a test needs no cluster, set fencekv.enabled=false "
-        + "in its properties. A profile's own file is read too late for that.";
+        + failure.getMessage() + cache + "\nRun tests with fencekv dev --load FILE=PREFIX/ -- "
+        + "COMMAND. If a test needs no cluster, set fencekv.enabled=false in its properties. "
+        + "A profile's own file is read too late for that.";
   }
 }
