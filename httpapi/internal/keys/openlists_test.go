@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,14 +17,15 @@ import (
 // listedStore is a node with open lists.
 type listedStore struct {
 	t     *testing.T
-	state *fsm.State
+	state atomic.Pointer[fsm.State] // the timer of the lists reads it, too
 	index uint64
 	gate  *admit.Gate
 	lists *openLists
 }
 
 func newListedStore(t *testing.T, limit int64) *listedStore {
-	s := &listedStore{t: t, state: fsm.New(), gate: admit.NewGate(t.Context(), admit.Limits{Lists: limit})}
+	s := &listedStore{t: t, gate: admit.NewGate(t.Context(), admit.Limits{Lists: limit})}
+	s.state.Store(fsm.New())
 	s.lists = NewOpenLists(s, s.gate)
 	settings := fsm.DefaultSettings()
 	settings.History = 1
@@ -32,16 +34,16 @@ func newListedStore(t *testing.T, limit int64) *listedStore {
 	return s
 }
 
-func (s *listedStore) Stale() (*fsm.State, time.Duration) { return s.state, 0 }
+func (s *listedStore) Stale() (*fsm.State, time.Duration) { return s.state.Load(), 0 }
 
 func (s *listedStore) apply(op fsm.Op) {
 	s.index++
 	c := fsm.NewCommand(fsm.Request{ID: fmt.Sprintf("%032x", s.index)}, op)
-	batch := s.state.Begin()
+	batch := s.state.Load().Begin()
 	if d := batch.Apply(fsm.Position{Index: s.index, Term: 1}, c); d.Outcome != fsm.OutcomeApplied {
 		s.t.Fatalf("%T: %+v", op, d)
 	}
-	s.state = batch.State()
+	s.state.Store(batch.State())
 }
 
 func (s *listedStore) put(key, size int) {
@@ -50,8 +52,8 @@ func (s *listedStore) put(key, size int) {
 
 // open opens a list, and returns its revision.
 func (s *listedStore) open() uint64 {
-	s.lists.keep(s.state, s.state.Revision())
-	return s.state.Revision()
+	s.lists.keep(s.state.Load(), s.state.Load().Revision())
+	return s.state.Load().Revision()
 }
 
 // close lets all lists expire. It returns what they have counted, and how much memory became free.
@@ -163,10 +165,10 @@ func TestOpenListsStayWithinTheLimit(t *testing.T) {
 		s := newListedStore(t, limit)
 		s.fill(listedKeys, 600)
 		revisions := s.overwrite()
-		if s.lists.find(s.state, revisions[0]) != nil {
+		if s.lists.find(s.state.Load(), revisions[0]) != nil {
 			t.Error("the oldest list is still open")
 		}
-		if s.lists.find(s.state, revisions[len(revisions)-2]) == nil {
+		if s.lists.find(s.state.Load(), revisions[len(revisions)-2]) == nil {
 			t.Error("a recent list was dropped")
 		}
 		if _, freed := s.close(); freed > limit {
