@@ -40,7 +40,7 @@ func (s *sandbox) load(ctx context.Context, files []loadedFile) error {
 		apply := s.ownCommand(s.clientEnviron(), "apply", "--in-parts", "--timeout=1m", "--", file.path, file.prefix)
 		apply.Stderr = term.HandOver(s.app.Stderr)
 		if err := proc.Run(ctx, apply); err != nil {
-			return fmt.Errorf("can't load %s into %s (%w)\nIf the file needs flags, run fencekv apply yourself instead of --load.", file.path, file.prefix, err)
+			return fmt.Errorf("can't load %s into %s (%w)\nCorrect the file. If it needs flags, apply it yourself instead of with --load.", file.path, file.prefix, err)
 		}
 	}
 	return nil
