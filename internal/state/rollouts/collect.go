@@ -133,9 +133,10 @@ func (f *Fleet) collectOwn(i *instance) facts {
 }
 
 func (f *Fleet) collectFailure(x *failure) *failureFacts {
+	found := f.examine(x)
 	return &failureFacts{
 		failure: x, crashes: x.crashes, kills: x.kills, reported: x.reported,
-		late: x.late, suspected: len(f.examine(x).suspects) > 0,
+		late: x.late, suspected: len(found.suspects) > 0, restored: found.doubt == whyRestored,
 	}
 }
 

@@ -39,6 +39,7 @@ type failureFacts struct {
 	reported  bool // a process has said that it fails
 	late      bool // a process had been healthy with the keys with which it crashed
 	suspected bool // some change may be the cause
+	restored  bool // a restore may be the cause
 
 	// About the change of the unfinished rollout:
 	hasChange       bool // the first or the last process had it, or may have had it
@@ -131,7 +132,7 @@ func (f *facts) wouldFailAgain() bool {
 	case f.open.suspected:
 		return !f.someMended
 	}
-	return f.sameKeys && !f.open.late && !f.prefixWorks
+	return f.sameKeys && (!f.open.late || f.open.restored) && !f.prefixWorks
 }
 
 // mayBeMeant reports whether nothing speaks against deployments as the reason for repeated crashes.
