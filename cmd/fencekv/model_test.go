@@ -190,6 +190,20 @@ var fixedStories = map[string]func(*world){
 		w.killPipeline(bad)
 		w.undoAsAdvised("oncall", w.finish(bad))
 	},
+	"put over a stuck stage": func(w *world) {
+		web := w.deployPlain(fleetService{name: "web", kind: "FollowConfig", cached: true}, 3)
+		staged := w.begin(&fleetChange{layer: web.own(), name: "size", method: "1", failsAfter: late})
+		w.pass(trialTime + delivery)
+		w.killPipeline(staged)
+		w.finish(staged)
+		bad := w.change(&fleetChange{layer: web.own(), name: "size", method: "put", failsAfter: atStart})
+		w.pass(2 * trialTime)
+		w.followAdvice("admin", web.own())
+		if w.hasStill(staged) {
+			w.check(func() { w.breaks(stagesHoldBack, "the advice has given %s to all", staged.value) })
+		}
+		w.correct(bad, "put")
+	},
 	"crash loop after a put": func(w *world) {
 		web := w.deployPlain(fleetService{name: "web", kind: "exec", cached: true}, 4)
 		bad := w.change(&fleetChange{layer: web.own(), name: "size", method: "put", failsAfter: late})

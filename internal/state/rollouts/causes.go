@@ -181,7 +181,7 @@ func compareChanges(a, b wire.SuspectChange) int {
 }
 
 // planUndo returns one rollback for each layer with suspects. So what the same change has written for other
-// services stays. If that would change any other key, it returns why there is no undo.
+// services stays. If that would change any other key or skip stages, it returns why there is no undo.
 func (f *Fleet) planUndo(c *cause) (undos []wire.Undo, noUndo string) {
 	revisions := map[string][]uint64{}
 	for _, s := range c.suspects {
@@ -206,6 +206,8 @@ func (f *Fleet) planUndo(c *cause) (undos []wire.Undo, noUndo string) {
 			return nil, whyForgotten
 		case slices.ContainsFunc(changes, func(k history.KeyChange) bool { return c.suspects[k.Key].value == nil }):
 			return nil, whyTooWide
+		case slices.ContainsFunc(changes, func(k history.KeyChange) bool { return f.skipsStages(c.suspects[k.Key], only) }):
+			return nil, whyHeldBack
 		case len(changes) > 0:
 			undos = append(undos, wire.Undo{Prefix: layer, Only: only})
 		}
@@ -214,4 +216,12 @@ func (f *Fleet) planUndo(c *cause) (undos []wire.Undo, noUndo string) {
 		return nil, whyRewritten
 	}
 	return undos, ""
+}
+
+// skipsStages reports whether the undo of some revisions brings back a value that was still held back when a
+// suspect replaced it. An undo is a new write, which reaches everybody.
+func (f *Fleet) skipsStages(s suspect, undone []uint64) bool {
+	before := s.firstWrite().Revision - 1
+	v := f.past.valueIn(s.key, version{before, undone})
+	return v != nil && wasHeldBack(f.s, write{s.key, v.Revision}, before)
 }

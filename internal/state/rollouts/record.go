@@ -147,12 +147,21 @@ func Read(s *fsm.State, prefix string) (*Record, *fsm.Value) {
 
 // readStored is like Read, with the phase that was recorded.
 func readStored(s *fsm.State, prefix string) (*Record, *fsm.Value) {
-	var r Record
+	return readStoredAt(s, prefix, fsm.MaxNumber)
+}
+
+// readStoredAt is readStored for an earlier revision. It finds nothing if the store has forgotten that.
+func readStoredAt(s *fsm.State, prefix string, revision uint64) (*Record, *fsm.Value) {
 	e := s.Entry(RecordKey(prefix))
-	if e == nil || e.Now.Deleted || json.Unmarshal(e.Now.Data, &r) != nil {
+	if e == nil {
 		return nil, nil
 	}
-	r.Revision = cmp.Or(r.Revision, e.Now.Revision)
+	var r Record
+	stored, _ := s.ValueAt(e, revision)
+	if stored == nil || stored.Deleted || json.Unmarshal(stored.Data, &r) != nil {
+		return nil, nil
+	}
+	r.Revision = cmp.Or(r.Revision, stored.Revision)
 	if s.Level() < fsm.Level6 { // older nodes must come to the same result
 		r.RepeatTrial = false
 	}
@@ -160,12 +169,12 @@ func readStored(s *fsm.State, prefix string) (*Record, *fsm.Value) {
 		r.Stages.Successors = nil
 	}
 	if r.EndedBy == "" {
-		r.Author, r.Person = e.Now.Author, personOf(e.Now)
+		r.Author, r.Person = stored.Author, personOf(stored)
 	}
 	if r.Phase != wire.PhaseDone && r.Phase != wire.PhaseRolledBack && !IsUnderWay(r.Phase) {
 		return nil, nil // somebody uses the key for something else
 	}
-	return &r, e.Now
+	return &r, stored
 }
 
 // IsUnderWay reports whether a phase is that of a rollout which its pipeline is watching.

@@ -25,6 +25,7 @@ const (
 	whyRewritten    = "its keys have been written again since"
 	whyRollback     = "the change is a rollback itself"
 	whyTooWide      = "no rollback takes back only that change"
+	whyHeldBack     = "all consumers would get a value that stages were holding back. Write a correct one instead"
 )
 
 var sinceRestore = &comparison{doubt: whyRestored}
