@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -17,9 +16,7 @@ import (
 )
 
 // plainBoot matches the jars of an application that has only Boot and its usual logging.
-var plainBoot = regexp.MustCompile(`/(jspecify|commons-logging|micrometer-(commons|observation)|` +
-	`spring-(boot|boot-autoconfigure|aop|beans|context|core|expression|jcl)|` +
-	`logback-\w+|slf4j-api|jul-to-slf4j)-[\d.]+jar$`)
+var plainBoot = jvm.BootJars(jvm.BootLogging)
 
 // useStarter makes a Spring Boot application the story's program. It prints the same as one of configPrograms.
 func (s *lifeStory) useStarter() {

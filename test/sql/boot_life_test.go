@@ -8,14 +8,13 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/test/kit/counterparts"
+	"github.com/fencekv/fencekv/test/kit/jvm"
 )
 
 // bootWithoutWeb has the jars of an application without a web server or a database, which starts quickly.
-var bootWithoutWeb = regexp.MustCompile(`/(fencekv|jspecify|commons-logging|micrometer-(commons|observation)|` +
-	`fencekv-spring-boot-starter|spring-(boot|boot-autoconfigure|aop|beans|context|core|expression|jcl|tx)|` +
-	`shedlock-core|logback-\w+|slf4j-api|jul-to-slf4j|hibernate-validator|jakarta.validation-api|classmate|` +
-	`jboss-logging|tomcat-embed-el|jakarta.annotation-api|spring-cloud-context|spring-security-crypto|` +
-	`jasypt[a-z-]*)-[\d.]+(Final)?\.jar$`)
+var bootWithoutWeb = jvm.BootJars(jvm.BootLogging, "spring-tx", "shedlock-core", "hibernate-validator",
+	"jakarta.validation-api", "classmate", "jboss-logging", "tomcat-embed-el", "jakarta.annotation-api",
+	"spring-cloud-context", "spring-security-crypto", "jasypt[a-z-]*")
 
 // If this fails, an application's tests need a cluster, a shutdown blocks a job for hours, or values get lost.
 func TestBootLife(t *testing.T) {

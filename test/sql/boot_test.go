@@ -4,11 +4,11 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/fencekv/fencekv/test/kit/jvm"
 	"github.com/fencekv/fencekv/test/kit/page"
 )
 
@@ -31,8 +31,7 @@ func TestBootLocks(t *testing.T) { newBootStage(t, 1).runCases("Locks") }
 // If this fails, the starter needs a library that is optional, or hides a crash from rollouts.
 func TestBootBare(t *testing.T) {
 	s := newBootStage(t, 1)
-	s.runsWith = regexp.MustCompile(`/(fencekv|jspecify|commons-logging|micrometer-(commons|observation)|` +
-		`fencekv-spring-boot-starter|spring-(boot|boot-autoconfigure|aop|beans|context|core|expression|jcl))-[\d.]+jar$`)
+	s.runsWith = jvm.BootJars()
 	s.runCases("Bare")
 	checkHas(t, s.shell("fencekv rollout status bare/"), "bare-1")
 }

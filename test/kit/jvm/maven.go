@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 )
 
@@ -18,7 +19,7 @@ var mavenPath = os.Getenv("PATH")
 // BuildStarter copies the client, the Spring Boot starter and further Maven projects from the source tree into
 // dir, and builds them there. A warning is an error. Nothing is installed into the user's repository.
 func BuildStarter(source, dir string, projects ...string) error {
-	projects = append([]string{"clients/java", "clients/spring-boot"}, projects...)
+	projects = append([]string{"clients"}, projects...)
 	for _, project := range projects {
 		if err := os.CopyFS(filepath.Join(dir, project), os.DirFS(filepath.Join(source, project))); err != nil {
 			return err
@@ -42,3 +43,14 @@ func Starter(dir string) ClassPath {
 	jars, _ := filepath.Glob(dir + "/clients/*/target/*.jar") // without them, nothing compiles
 	return jars
 }
+
+// BootJars matches the paths of the starter, of the jars that Boot can't start without, and of those whose
+// names match further patterns.
+func BootJars(names ...string) *regexp.Regexp {
+	const core = `fencekv|fencekv-spring-boot-starter|jspecify|commons-logging|micrometer-(commons|observation)|` +
+		`spring-(boot|boot-autoconfigure|aop|beans|context|core|expression|jcl)`
+	return regexp.MustCompile(`/(` + strings.Join(append([]string{core}, names...), "|") + `)-[\d.]+(Final)?\.jar$`)
+}
+
+// BootLogging is the pattern of Boot's usual logging, for [BootJars].
+const BootLogging = `logback-\w+|slf4j-api|jul-to-slf4j`
