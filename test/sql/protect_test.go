@@ -363,9 +363,9 @@ func benchmarkGuard(b *testing.B, rule pgguard.Rule, settings string) {
 	b.ReportMetric(0, "ns/op")
 	plain, guarded := slices.Sorted(slices.Values(spent["plain"])), slices.Sorted(slices.Values(spent["reports"]))
 	b.ReportMetric(plain[0], "µs/best-plain")
-	b.ReportMetric(guarded[0]-plain[0], "µs/best-guard")
+	b.ReportMetric(guarded[0]-plain[0], "µs/best-added")
 	b.ReportMetric(plain[b.N/2], "µs/median-plain")
-	b.ReportMetric(guarded[b.N/2]-plain[b.N/2], "µs/median-guard")
+	b.ReportMetric(guarded[b.N/2]-plain[b.N/2], "µs/median-added")
 }
 
 func processorMicroseconds(b *testing.B, pid uint32) float64 {
