@@ -218,10 +218,12 @@ func (f *Fleet) planUndo(c *cause) (undos []wire.Undo, noUndo string) {
 	return undos, ""
 }
 
-// skipsStages reports whether the undo of some revisions brings back a value that was still held back when a
-// suspect replaced it. An undo is a new write, which reaches everybody.
+// skipsStages reports whether the undo of some revisions brings back a value that was still held back when they
+// replaced it. An undo is a new write, which reaches everybody.
 func (f *Fleet) skipsStages(s suspect, undone []uint64) bool {
-	before := s.firstWrite().Revision - 1
-	v := f.past.valueIn(s.key, version{before, undone})
-	return v != nil && wasHeldBack(f.s, write{s.key, v.Revision}, before)
+	first, restored := s.firstWrite(), s.firstWrite()
+	for restored != nil && slices.Contains(undone, restored.Revision) {
+		first, restored = restored, f.past.valueBefore(s.key, restored)
+	}
+	return restored != nil && wasHeldBack(f.s, write{s.key, restored.Revision}, first.Revision-1)
 }

@@ -46,7 +46,7 @@ func AdviseCauses(ctx context.Context, caller *cli.Caller, causes []wire.Cause) 
 		switch r := c.Rollout; {
 		case r != nil && r.Phase == wire.PhaseStuck:
 			advise := AdviseStuck
-			if s, err := ReadRollout(ctx, caller, r.Prefix, 1); err == nil && HasFailedInStages(&s) {
+			if s, err := ReadRollout(ctx, caller, r.Prefix, 1); err != nil || HasFailedInStages(&s) {
 				advise = AdviseFailedStages
 			}
 			lines = append(lines, "Its rollout is stuck", advise(r.Prefix, r.Revision))

@@ -1,0 +1,35 @@
+package trees
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// If this fails, a lost connection makes status offer to give a failed change to all consumers.
+func TestNoAcceptIfStagesAreUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, err := client.New(client.Config{
+			Endpoints: []string{"http://n1:8700"},
+			Dial:      func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("no route") },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		advice := AdviseCauses(t.Context(), &cli.Caller{Client: c}, []wire.Cause{{
+			Found: true, Consumers: 1, Suspects: []wire.SuspectChange{{Prefix: "app/", Revision: 7}},
+			Rollout: &wire.RolloutRef{Prefix: "app/", Phase: wire.PhaseStuck, Revision: 7},
+		}})
+		if !strings.Contains(advice, "rollout abort app/ --revision 7") || strings.Contains(advice, "rollout accept") {
+			t.Errorf("want only an abort, got:\n%s", advice)
+		}
+	})
+}
