@@ -130,10 +130,10 @@ func (r *rolloutFlags) checkConsumers(s *wire.RolloutStatus) error {
 	if n >= r.consumers {
 		return nil
 	}
-	mayBeDown := len(r.stages) > 0 || s.Counts.Lost+s.Counts.Dropped > 0
 	return fmt.Errorf("%s has %s, and --min-consumers is %d. Nothing was changed\n"+
-		"To report, consumers need --watch, the rights read,rollout on %[1]s, and a cluster whose upgrade is finalized%[4]s",
-		s.Prefix, term.CountOf(n, "consumer"), r.consumers, term.Mark(mayBeDown, "\nConsumers that are down don't report either. "+rollouts.AdvicePlainApply))
+		"To report, consumers need --watch, the rights read,rollout on %[1]s, and a cluster whose upgrade is finalized\n"+
+		"Consumers that are down don't report either. %[4]s",
+		s.Prefix, term.CountOf(n, "consumer"), r.consumers, rollouts.AdvicePlainApply)
 }
 
 // pipeline writes a change, watches its consumers, and undoes the change if they don't work with it.
