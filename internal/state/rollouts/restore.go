@@ -26,6 +26,13 @@ func (f *Fleet) triesRestored(p *process) bool {
 	return p.State != wire.ConsumerHealthy && f.isDiscarded(p.Running) && f.isRestored(p.layers, p.Revision)
 }
 
+// withdrawsRestored reports whether a process fails with the restored keys after it was healthy with them. It need
+// not have ended, because it reports a crash before it exits.
+func (f *Fleet) withdrawsRestored(x *failure) bool {
+	p := x.first
+	return f.isRestored(p.layers, x.began.revision) && f.past.covers(p.layers, p.lastHealthy(), x.began)
+}
+
 // failsSinceRestore reports whether a service has a failure that began with the restored keys, and is not over.
 func (f *Fleet) failsSinceRestore(s *service) bool {
 	return slices.ContainsFunc(s.instances, func(i *instance) bool {

@@ -51,7 +51,7 @@ func (f *Fleet) examine(x *failure) *finding {
 		x.finding = f.examineByTime(x)
 	default:
 		x.finding = f.examineByReports(x)
-		if isLate && x.reported && x.finding.doubt == whySameKeys {
+		if (isLate || f.withdrawsRestored(x)) && x.reported && x.finding.doubt == whySameKeys {
 			x.finding = f.examineByTime(x)
 		}
 	}
