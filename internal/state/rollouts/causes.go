@@ -225,5 +225,5 @@ func (f *Fleet) skipsStages(s suspect, undone []uint64) bool {
 	for restored != nil && slices.Contains(undone, restored.Revision) {
 		first, restored = restored, f.past.valueBefore(s.key, restored)
 	}
-	return restored != nil && wasHeldBack(f.s, write{s.key, restored.Revision}, first.Revision-1)
+	return restored != nil && f.wasHeldBack(write{s.key, restored.Revision}, first.Revision-1)
 }

@@ -23,6 +23,7 @@ type Fleet struct {
 	rollouts    map[string][]*rollout
 	comparisons map[string]*comparison
 	vouched     map[string]version
+	records     map[recordAt]*Record
 }
 
 // instance is a consumer across its restarts.
@@ -61,7 +62,7 @@ func Collect(s *fsm.State) *Fleet {
 	f := &Fleet{
 		s: s, nowMs: time.Now().UnixMilli(), past: past{s: s, layers: map[string]*layerPast{}},
 		changes: map[string]*changes{}, rollouts: map[string][]*rollout{}, comparisons: map[string]*comparison{},
-		vouched: map[string]version{},
+		vouched: map[string]version{}, records: map[recordAt]*Record{},
 	}
 	var processes []*process
 	for e := range s.Entries(wire.RolloutPrefix, "") {
@@ -197,4 +198,26 @@ func (f *Fleet) unfinishedAround(layers ...string) (all []*rollout) {
 		all = slices.Concat(all, found)
 	}
 	return all
+}
+
+// recordAt names the record of a prefix as it was at a revision.
+type recordAt struct {
+	prefix   string
+	revision uint64
+}
+
+// wasHeldBack reports whether stages were holding back a write at a revision.
+func (f *Fleet) wasHeldBack(w write, at uint64) bool {
+	for folder := range foldersOf(w.key) {
+		id := recordAt{folder, at}
+		r, known := f.records[id]
+		if !known {
+			r, _ = readStoredAt(f.s, folder, at)
+			f.records[id] = r
+		}
+		if r.holdsBack() && r.Revision == w.revision {
+			return true
+		}
+	}
+	return false
 }

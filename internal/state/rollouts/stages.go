@@ -80,16 +80,6 @@ func (r *Record) holdsBack() bool {
 	return r != nil && r.Stages != nil && IsUnfinished(r.Phase) && max(r.Stages.Number, 1) <= int64(len(r.Stages.Sizes))
 }
 
-// wasHeldBack reports whether stages were holding back a write at a revision.
-func wasHeldBack(s *fsm.State, w write, at uint64) bool {
-	for folder := range foldersOf(w.key) {
-		if r, _ := readStoredAt(s, folder, at); r.holdsBack() && r.Revision == w.revision {
-			return true
-		}
-	}
-	return false
-}
-
 // admits reports whether a report, which may be nil, belongs to one of the stages that are open.
 func (st *Stages) admits(report *fsm.Entry) bool {
 	switch {
