@@ -1,12 +1,10 @@
 package demo
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
@@ -36,46 +34,35 @@ func (c devConfig) validate() error {
 	return nil
 }
 
-// runDev runs a cluster of real processes until ctx ends. It restarts a node that died, so that
-// people can kill one and watch the others continue.
+// isPlain reports whether dev has neither files nor a command. Its cluster is then for experiments: the nodes take
+// their settings from the environment, and some of those in --data may stay down.
+func (c devConfig) isPlain() bool { return len(c.Loads) == 0 && len(c.Argv) == 0 }
+
+// runDev runs a cluster until ctx ends.
 func runDev(ctx context.Context, a *cli.App, cfg devConfig) error {
-	if err := cmp.Or(cfg.validate(), cfg.checkNoneAdded()); err != nil {
-		return err
-	}
-	dir, temporary := cfg.Data, cfg.Data == ""
-	if temporary {
-		made, err := os.MkdirTemp("", "fencekv-dev-")
-		if err != nil {
-			return fmt.Errorf("make data directory: %w", err)
-		}
-		dir = made
-		defer os.RemoveAll(dir)
-	}
-	cluster, err := local.New(local.Options{Dir: dir, Nodes: cfg.Nodes, Port: cfg.Port, Flags: []string{"--small-numbers"}})
+	began := time.Now()
+	s, err := openSandbox(ctx, a, cfg)
 	if err != nil {
 		return err
 	}
-	began := time.Now()
-	starting, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	if err := cluster.Start(starting); err != nil {
-		cluster.ShowLogs(a.Stderr)
-		_ = cluster.Stop(5 * time.Second)
+	defer s.close()
+	if err := announceDev(a, s.cluster, s.data, cfg.Data == "", time.Since(began)); err != nil {
 		return err
 	}
-	if err := announceDev(a, cluster, dir, temporary, time.Since(began)); err != nil {
-		return errors.Join(err, cluster.Stop(5*time.Second))
-	}
-	notes := a.Stdout
-	if a.Flags.Output == cli.AsJSON {
-		notes = a.Stderr
-	}
-	for _, node := range cluster.Nodes {
-		go keepUp(ctx, node, notes)
-	}
 	<-ctx.Done()
-	fmt.Fprintln(notes, "\nstopping …")
-	return cluster.Stop(20 * time.Second)
+	if !cfg.isPlain() {
+		return nil
+	}
+	fmt.Fprintln(plainNotes(a), "\nstopping …")
+	return s.nodes.stop()
+}
+
+// plainNotes returns where a plain dev says what happens to its nodes.
+func plainNotes(a *cli.App) io.Writer {
+	if a.Flags.Output == cli.AsJSON {
+		return a.Stderr
+	}
+	return a.Stdout
 }
 
 // announceAsJSON prints the line that fixtures wait for.
@@ -106,27 +93,6 @@ func announceDev(a *cli.App, c *local.Cluster, dir string, temporary bool, took 
 	return nil
 }
 
-// keepUp restarts a node two seconds after its process has ended.
-func keepUp(ctx context.Context, n *local.Node, stdout io.Writer) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-n.Ended():
-		}
-		fmt.Fprintf(stdout, "%s exited (%s); starting it again in 2 s\n", n.Name, n.State())
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(2 * time.Second):
-		}
-		if err := n.Start(); err != nil {
-			fmt.Fprintln(stdout, err)
-			return
-		}
-	}
-}
-
 func DevCommand(a *cli.App) *cobra.Command {
 	cfg := devConfig{}
 	cmd := &cobra.Command{
@@ -149,11 +115,8 @@ or a file failed, 126 the command cannot run, 127 no such command.`,
 		Args: checkDevArguments,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg.Argv = args
-			switch {
-			case len(args) > 0:
+			if len(args) > 0 {
 				return runInSandbox(cmd.Context(), a, cfg.forCommand(cmd))
-			case len(cfg.Loads) > 0:
-				return serveSandbox(cmd.Context(), a, cfg)
 			}
 			return runDev(cmd.Context(), a, cfg)
 		},

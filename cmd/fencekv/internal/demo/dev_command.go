@@ -13,21 +13,6 @@ import (
 // stopGrace is the time between SIGTERM and SIGKILL, for the nodes and for processes that a command leaves.
 const stopGrace = 5 * time.Second
 
-// serveSandbox runs a sandbox until ctx ends.
-func serveSandbox(ctx context.Context, a *cli.App, cfg devConfig) error {
-	began := time.Now()
-	s, err := openSandbox(ctx, a, cfg)
-	if err != nil {
-		return err
-	}
-	defer s.close()
-	if err := announceDev(a, s.cluster, s.data, cfg.Data == "", time.Since(began)); err != nil {
-		return err
-	}
-	<-ctx.Done()
-	return nil
-}
-
 // runInSandbox runs a command against a new sandbox, and passes its exit code on.
 func runInSandbox(ctx context.Context, a *cli.App, cfg devConfig) error {
 	if err := checkJavaSettings(a.Environ); err != nil {

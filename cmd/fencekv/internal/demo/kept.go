@@ -11,7 +11,7 @@ import (
 
 // checkNoneLeftOut refuses to start a part of the cluster in --data, which might never elect a leader.
 func (c devConfig) checkNoneLeftOut() error {
-	if kept := c.keptNodes(); kept > c.Nodes {
+	if kept := c.keptNodes(); kept > c.Nodes && !c.isPlain() {
 		return c.otherSize(kept)
 	}
 	return nil
