@@ -15,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/admin"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/config"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/consumers"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/contexts"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/demo"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/guards"
@@ -109,7 +110,7 @@ file as one transaction, rolls it out to your services, and can undo it.`,
 	root.AddCommand(
 		serve.Command(a), admin.ReadyCommand(a), demo.DevCommand(a), demo.Command(a), admin.BenchCommand(a),
 		keys.PutCommand(a), keys.GetCommand(a), keys.DeleteCommand(a), keys.EraseCommand(a), keys.ListCommand(a), keys.HistoryCommand(a), keys.WatchCommand(a),
-		config.DiffCommand(a), config.RollbackCommand(a), keys.TxnCommand(a), config.ImportCommand(a), config.ExportCommand(a), config.ApplyCommand(a), rollout.ExecCommand(a), rollout.RenderCommand(a),
+		config.DiffCommand(a), config.RollbackCommand(a), keys.TxnCommand(a), config.ImportCommand(a), config.ExportCommand(a), config.ApplyCommand(a), consumers.ExecCommand(a), consumers.RenderCommand(a),
 		rollout.Command(a), register.Command(a),
 		locks.AcquireCommand(a), locks.RenewCommand(a), locks.ReleaseCommand(a), locks.LockCommand(a), locks.LocksCommand(a),
 		guards.PostgresCommand(a), guards.MySQLCommand(a),

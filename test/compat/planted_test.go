@@ -146,11 +146,11 @@ var plantedBuilds = []struct {
 		[]edit{
 			{"cmd/fencekv/internal/treefile/earlier.go", `if w.dir == "" {`, "if true {"},
 			{"internal/text/textfile/decode.go", "err != nil || exact || !utf8.Valid(text)", "err != nil"},
-			{"cmd/fencekv/internal/rollout/template_null.go", `case w.read != "":`, "case false:"},
-			{"cmd/fencekv/internal/rollout/template_keys.go", `"keyJSON"`, `"keyAsJSON"`},
-			{"cmd/fencekv/internal/rollout/exec_environment.go", "x.keepInherited(inherited, set)", ""},
+			{"cmd/fencekv/internal/templates/null.go", `case w.read != "":`, "case false:"},
+			{"cmd/fencekv/internal/templates/keys.go", `"keyJSON"`, `"keyAsJSON"`},
+			{"cmd/fencekv/internal/consumers/exec_environment.go", "x.keepInherited(inherited, set)", ""},
 			{
-				"cmd/fencekv/internal/rollout/exec_names.go", "\t\taddSecondNames(set, keys, prefix)",
+				"cmd/fencekv/internal/consumers/exec_names.go", "\t\taddSecondNames(set, keys, prefix)",
 				`if addSecondNames(set, keys, prefix); len(exact) < len(keys) && !exact[""] { return nil, fmt.Errorf("two keys have one name") }`,
 			},
 			{"client/tree/env.go", "case strings.ContainsRune(s, 0):", "case strings.ContainsRune(s, 0), envReference.MatchString(s):"},

@@ -13,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/rollout"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/internal/text/shell"
@@ -20,7 +21,7 @@ import (
 
 func ApplyCommand(a *cli.App) *cobra.Command {
 	var f plans.Flags
-	var r rolloutFlags
+	var r rollout.Flags
 	cmd := &cobra.Command{
 		Use:   "apply FILE|DIR|- PREFIX/  |  apply PLAN|-",
 		Short: "Write a file of configuration to the keys under a prefix",
@@ -47,7 +48,7 @@ Otherwise it takes the lock of the prefix, or uses the token you give.
 
 ` + sourceHelp + `
 
-` + rolloutHelp + `
+` + rollout.Help + `
 
 PLAN is a file from fencekv diff --out PLAN. apply makes exactly its changes,
 without a question. If anything under the prefix has changed since, it says who
@@ -63,7 +64,7 @@ with a lease, folders and flags.`,
 		RunE:              func(cmd *cobra.Command, args []string) error { return trees.Report(a, apply(a, cmd, args, &f, &r)) },
 	}
 	f.Define(cmd)
-	r.define(cmd)
+	r.Define(cmd)
 	cmd.Flags().BoolVar(&f.Dry, "dry-run", false, "only show what would change, and whether the store would accept it")
 	cmd.Flags().StringVar(&f.Reason, "reason", "", "`text` kept in the history")
 	cmd.Flags().DurationVar(&f.Wait, "wait", 2*time.Second, "how long to wait for the lock of the prefix, unless you give a token")
@@ -72,8 +73,8 @@ with a lease, folders and flags.`,
 
 // apply changes the keys under a prefix to those of a source, or as a saved plan says. With
 // --dry-run it only shows the changes.
-func apply(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rolloutFlags) error {
-	if err := r.complete(cmd); err != nil {
+func apply(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rollout.Flags) error {
+	if err := r.Complete(cmd); err != nil {
 		return err
 	}
 	c, err := a.Caller()
@@ -100,7 +101,7 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rol
 			return err
 		}
 		p.NoteOthers(cmd.Context(), a, f)
-		return r.verify(cmd.Context(), a, c, p, f)
+		return r.Verify(cmd.Context(), a, c, p, f)
 	}
 	asks := f.Prune && !a.Flags.Yes
 	if asks {
@@ -128,13 +129,13 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rol
 			if p, err = p.Refresh(ctx, f); err != nil {
 				return err
 			}
-			if err := cmp.Or(p.Show(cmd.Context(), a, f), plans.CheckPlanSize(p, f)); err != nil || len(p.Changes) == 0 && !r.on {
+			if err := cmp.Or(p.Show(cmd.Context(), a, f), plans.CheckPlanSize(p, f)); err != nil || len(p.Changes) == 0 && !r.On {
 				return err
 			}
 			p.NoteHotfixesSince(ctx, a, reviewed)
 		}
-		if r.on {
-			return r.run(ctx, a, c, p, token, f)
+		if r.On {
+			return r.Run(ctx, a, c, p, token, f)
 		}
 		return writePlan(ctx, a, c, p, token, f)
 	}))

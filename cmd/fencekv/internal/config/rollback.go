@@ -145,7 +145,7 @@ func (r keyRollback) write(ctx context.Context, c *cli.Caller, options []client.
 		written, err = r.commit(ctx, c, options)
 	}
 	// A repeat gets a mismatch if its first try has come this far.
-	if _, unknown := errors.AsType[*client.UnknownError](err); unknown || r.numbered || !lacksSpace(err) && client.CodeOf(err) != wire.CodeRequestMismatch {
+	if _, unknown := errors.AsType[*client.UnknownError](err); unknown || r.numbered || !plans.LacksSpace(err) && client.CodeOf(err) != wire.CodeRequestMismatch {
 		return written, err
 	}
 	written, again := r.commit(ctx, c, append(options, client.AsRollback()))

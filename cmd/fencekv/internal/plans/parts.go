@@ -3,6 +3,7 @@ package plans
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -156,6 +157,12 @@ func (r *review) checkParts(ctx context.Context, parts [][]tree.Change, holder s
 // IsAboutSpace reports whether a refusal comes from a quota or a full store.
 func IsAboutSpace(refusal client.Problem) bool {
 	return refusal.Limit == fsm.LimitSize || refusal.Limit == fsm.LimitQuotaBytes || refusal.Limit == fsm.LimitQuotaKeys
+}
+
+// LacksSpace reports whether err is the refusal by a quota or a full store.
+func LacksSpace(err error) bool {
+	refusal, ok := errors.AsType[*client.Problem](err)
+	return ok && IsAboutSpace(*refusal)
 }
 
 // ask makes the dry run of the next part.

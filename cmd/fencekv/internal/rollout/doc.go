@@ -1,2 +1,2 @@
-// Package rollout has exec and render, which bring configuration to programs, one replica at a time.
+// Package rollout has the pipeline of apply --rollout, and the commands that show, abort and accept a rollout.
 package rollout

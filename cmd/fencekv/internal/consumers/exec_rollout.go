@@ -1,0 +1,390 @@
+package consumers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+)
+
+// rollout runs the command of `fencekv exec --watch` and restarts it when its values change. New
+// values are on trial until the command is healthy with them. If it does not become healthy, it
+// gets the last values that worked.
+type rollout struct {
+	*executor
+	proc.Process // the command
+	signals      <-chan proc.Signal
+	*consumer
+	standing
+
+	newest  *configuration // what the store has; the running one if the command can't use that
+	running *configuration // what the command has
+	worked  *configuration // the last one with which the command was healthy; nil if none is known
+	refused string         // ID of the one that did not work here or at another instance; nobody tries it again
+	problem string         // why the command can't use the newest keys; empty if it can
+
+	health  healthCheck // of the command while its values are on trial
+	failure error       // why they don't work; nil while they may
+
+	// A process that starts with the values of its cache has no trial, and may be in a crash loop.
+	hasWorked bool             // the command has been healthy in this process
+	staysUp   <-chan time.Time // fires when it has run for --healthy-after without a trial; may be nil
+
+	changed  bool        // the command was restarted for a change
+	ending   bool        // somebody has asked the command to end
+	quitting bool        // the same, maybe: it got SIGQUIT
+	quit     *time.Timer // if the command still runs then, SIGQUIT did not ask it to end
+}
+
+// configuration is one version of the keys, with the environment that they make.
+type configuration struct {
+	tree *client.Tree
+	env  []string
+	id   string // see valuesID
+
+	confirmed *client.Tree // the newest keys with the same environment that were reported as healthy; may be nil
+	unsaved   bool         // the command has worked with it, but the cache is yet to be written
+}
+
+// same reports whether a command would see no difference.
+func (c *configuration) same(other *configuration) bool {
+	return c != nil && other != nil && slices.Equal(c.env, other.env)
+}
+
+// rollOut runs the command until it ends. The exit code is valid even with an error.
+func (x *executor) rollOut(ctx context.Context, c *cli.Caller) (int, error) {
+	r := &rollout{executor: x, quit: time.NewTimer(0)}
+	r.quit.Stop()
+	r.reporter = x.cfg.NewReporter(x.app, c, filepath.Base(x.path))
+	defer r.reporter.Close()
+	proc.ReapOrphans()
+	if err := r.readFirst(ctx, c); err != nil {
+		return proc.ExitFailed, err
+	}
+	if r.seen == nil {
+		r.seen = r.newest.tree
+	}
+	r.tried = r.newest.tree
+	signals, stopCatching := x.app.Host.CatchSignals()
+	defer stopCatching()
+	r.signals = signals
+	if ctx.Err() != nil {
+		return proc.ExitFailed, errInterrupted
+	}
+	// Keep watching after a signal, because the command may continue.
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	r.consumer = newConsumer(ctx, x.app, c, &x.cfg.ConsumerFlags, r.newest.tree, filepath.Base(x.path), x.cfg.MaxParallel)
+	defer r.turns.close()
+	defer func() { r.health.stop() }()
+	defer cancel()
+	code, err := r.supervise(ctx)
+	r.reportEnd(code, err)
+	return code, err
+}
+
+// readFirst decides with which values to start. They come from the store, or from the cache if
+// those of the store can't be read or used.
+func (r *rollout) readFirst(ctx context.Context, c *cli.Caller) error {
+	// Values are saved when they have worked.
+	err := r.cfg.FirstFromStore(ctx, r.app, c, func(t *client.Tree) (err error) {
+		r.seen = t
+		if r.newest, err = r.configure(t); err != nil {
+			r.problem = err.Error()
+			r.reporter.Refused(t, err)
+		}
+		return err
+	})
+	if r.cfg.Cache == "" || ctx.Err() != nil {
+		return err
+	}
+	saved, at, failed := r.cfg.LoadCache(r.app)
+	if failed == nil {
+		r.worked, failed = r.configure(saved)
+	}
+	switch {
+	case err == nil:
+		if r.newest.same(r.worked) { // no trial will save them, but the endpoints may have changed
+			r.worked.unsaved = true
+		}
+		return nil
+	case failed != nil:
+		return fmt.Errorf("%w; and there are no saved values: %w", err, failed)
+	}
+	r.newest = r.worked
+	cli.Notef(r.app, "fencekv: using the values of revision %d, saved at %s, because the current ones can't be used: %v\n", saved.Revision, at, err)
+	return nil
+}
+
+func (r *rollout) configure(t *client.Tree) (*configuration, error) {
+	r.secrets.Add(t)
+	env, keys, err := r.environment(t)
+	if err != nil {
+		return nil, err
+	}
+	return &configuration{tree: t, env: env, id: valuesID(t, keys)}, nil
+}
+
+// supervise starts the command and rolls out changes until it ends.
+func (r *rollout) supervise(ctx context.Context) (int, error) {
+	err := r.try(r.newest)
+	if err != nil {
+		err = r.revert(ctx, err)
+	}
+	if err == nil {
+		err = r.keepUpToDate(ctx, r)
+	}
+	if err != nil {
+		return proc.CannotRun(err), err
+	}
+	r.finish()
+	return r.ExitCode(), nil
+}
+
+func (r *rollout) prepare(context.Context) step {
+	switch {
+	case r.Over() && (r.ending || r.quitting || !r.onTrial() || r.worked == nil),
+		r.Over() && r.ExitCode() == 0 && !r.changed: // a job that has done its work
+		return step{over: true}
+	// The command does not work with the values on trial.
+	case r.Over():
+		return step{failure: fmt.Errorf("it ended with exit code %d", r.ExitCode())}
+	case r.failure != nil && !r.ending && !r.quitting:
+		return step{failure: r.failure}
+	case r.ending || r.quitting || r.settle.Pending():
+		// Nothing may change now.
+	case r.newest.same(r.running):
+		// There is nothing to do, except to wait for the end of a trial.
+		if !r.onTrial() {
+			r.refused = ""
+			r.turns.giveBack()
+		}
+	case r.newest.id == r.refused:
+		r.warnOthers() // the turn may have come after the refusal
+		return step{yields: r.hasWorked && len(r.seen.Held) > 0}
+	case r.cfg.signal == 0 && r.missing():
+		r.turns.giveBack()
+		r.settle.Again()
+	default:
+		return step{change: true, inTurn: r.cfg.signal == 0}
+	}
+	return step{}
+}
+
+func (r *rollout) apply(context.Context) error {
+	if r.cfg.signal != 0 {
+		r.notify(r.newest)
+		return nil
+	}
+	r.changed = true
+	return r.try(r.newest)
+}
+
+func (r *rollout) idle() []event {
+	r.report()
+	return []event{
+		on(r.WhenEnded(), func(struct{}) {}),
+		on(r.signals, r.forward),
+		on(r.quit.C, func(time.Time) { r.quitting = false }),
+		on(r.signaled, func(time.Time) { r.signaled = nil }),
+		on(r.health.result, r.endTrial),
+		on(r.staysUp, func(time.Time) { r.hasWorked = true }),
+	}
+}
+
+func (r *rollout) beginTurn(t *turn) {
+	if t.tree != nil {
+		r.learn(t.tree, false)
+	}
+	if r.newest.id == t.refused && r.refused != t.refused {
+		r.refused, r.reason = t.refused, errRefusedElsewhere
+		cli.Notef(r.app, "fencekv: the command keeps the values it has, because that of another instance did not work with those of revision %d\n", r.newest.tree.Revision)
+	}
+}
+
+// endTrial takes the result of the health check.
+func (r *rollout) endTrial(failure error) {
+	r.health.stop()
+	if r.failure = failure; failure == nil && !r.Over() {
+		r.worked, r.hasWorked = r.running, true
+		r.save(r.worked.tree)
+		r.turns.giveBack() // even if there are newer values, so that everybody gets a turn
+	}
+}
+
+// save writes the cache. t must give the command the values with which it has worked last.
+func (r *rollout) save(t *client.Tree) {
+	r.cfg.Keep(r.app, t)
+	r.worked.unsaved = t.Canary
+}
+
+// onTrial reports whether it is not known yet if the command works with its values.
+func (r *rollout) onTrial() bool { return !r.running.same(r.worked) }
+
+// learn makes t the newest values. If the command can't use them, it keeps those it has.
+func (r *rollout) learn(t *client.Tree, replaced bool) {
+	if replaced {
+		r.refused = "" // it names revisions of the old store
+	}
+	c, err := r.configure(t)
+	problem := ""
+	if err != nil {
+		c, problem = r.running, err.Error()
+	}
+	if problem != "" && problem != r.problem {
+		cli.Notef(r.app, "fencekv: the command keeps the values it has: %s\n", problem)
+	}
+	r.seen, r.problem = t, problem
+	if c.id != r.newest.id || !c.same(r.newest) { // another store may have other values at the same revisions
+		r.newest = c
+		r.settle.Change()
+	}
+}
+
+// missing reports whether the program is missing. That happens for a moment while it is updated.
+func (r *rollout) missing() bool {
+	_, err := r.app.Host.LookPath(r.path)
+	if err != nil {
+		cli.Notef(r.app, "fencekv: the command keeps the values it has, because it could not start again: %v\n", err)
+	}
+	return err != nil
+}
+
+// notify tells the command with --signal that its values are now those of c. There is no trial, because
+// the command reads them itself and can't be given the old ones back.
+func (r *rollout) notify(c *configuration) {
+	r.health.stop()
+	r.reportTrial()
+	r.running, r.worked, r.signaled = c, c, time.After(r.cfg.healthyAfter)
+	r.save(c.tree)
+	r.Signal(proc.Signal{Number: r.cfg.signal})
+}
+
+// try restarts the command with new values.
+func (r *rollout) try(c *configuration) error {
+	r.reportTrial()
+	return r.restart(c)
+}
+
+// revert restarts the command with the last values that worked. If there are none, it ends the
+// command and returns the reason.
+func (r *rollout) revert(_ context.Context, reason error) error {
+	if r.worked == nil {
+		r.stop()
+		return fmt.Errorf("the command does not work with the values of revision %d: %w", r.running.tree.Revision, reason)
+	}
+	r.tried = cmp.Or(r.worked.confirmed, r.worked.tree)
+	if _, lost := errors.AsType[*client.LeaseLostError](reason); lost {
+		// The values may be good. Try them again in another turn.
+		cli.Notef(r.app, "fencekv: the command gets the values of revision %d again, because its turn ended before it was healthy with those of revision %d: %v\n",
+			r.worked.tree.Revision, r.running.tree.Revision, reason)
+		return r.restart(r.worked)
+	}
+	r.refused, r.reason = r.running.id, fmt.Errorf("the command did not work: %w", reason)
+	r.warnOthers()
+	cli.Notef(r.app, "fencekv: the command does not work with the values of revision %d, and gets those of revision %d again: %v\n"+
+		"Correct the values. To try the same ones again, write one of them again.\n",
+		r.running.tree.Revision, r.worked.tree.Revision, reason)
+	if r.newest.id == r.refused {
+		r.reporter.Refused(r.seen, r.reason) // now, because the command may take long to stop
+	}
+	return r.restart(r.worked)
+}
+
+// warnOthers keeps other instances from the refused values, once the command has worked with any. Otherwise one
+// broken machine could hold a good change back from all.
+func (r *rollout) warnOthers() {
+	if r.hasWorked {
+		r.turns.refuse(r.refused)
+	}
+}
+
+// restart stops the command and starts it with the values of c, unless somebody asks it to end in
+// the meantime.
+func (r *rollout) restart(c *configuration) (err error) {
+	r.stop()
+	if r.ending {
+		return nil
+	}
+	r.running, r.quitting = c, false // the new command has not seen the signal
+	r.quit.Stop()
+	r.Process, err = r.app.Host.Start(proc.Command{
+		Path: r.path, Argv: r.cfg.argv, Env: c.env, Grace: r.cfg.killAfter,
+		Stdin: r.app.Stdin, Stdout: term.HandOver(r.app.Stdout), Stderr: term.HandOver(r.app.Stderr),
+	})
+	if err == nil && r.onTrial() {
+		trial := context.Background()
+		if r.worked != nil && r.turns.lease != nil {
+			// When the turn is lost, another instance may restart. This one must serve by then.
+			trial = r.turns.lease.Context()
+		}
+		if r.worked != nil { // however many values were refused since
+			r.secrets.Add(r.worked.tree)
+		}
+		r.secrets.Add(c.tree)
+		r.health = r.checkHealth(trial, c.env)
+	} else if err == nil && !r.hasWorked {
+		r.staysUp = time.After(r.cfg.healthyAfter)
+	}
+	return err
+}
+
+// stop ends the command and its children.
+func (r *rollout) stop() {
+	r.health.stop()
+	r.failure, r.staysUp = nil, nil
+	if r.Process == nil {
+		return
+	}
+	r.End(r.cfg.killAfter)
+	r.awaitGone()
+}
+
+// finish ends the supervision of a command that has exited for good. If it was asked to, the processes
+// that it has left get --kill-after to follow.
+func (r *rollout) finish() {
+	if !r.ending && !r.quitting {
+		r.Close()
+		return
+	}
+	r.Dismiss()
+	kill := time.AfterFunc(r.cfg.killAfter, func() { r.End(0) })
+	defer kill.Stop()
+	r.awaitGone()
+}
+
+// awaitGone passes signals on until the command and all its children have exited.
+func (r *rollout) awaitGone() {
+	for {
+		select {
+		case <-r.WhenGone():
+			r.Close()
+			return
+		case s := <-r.signals:
+			r.forward(s)
+		}
+	}
+}
+
+// forward passes a signal on to the command. If the signal may ask it to end, it is not restarted.
+func (r *rollout) forward(s proc.Signal) {
+	switch {
+	case s.Number == syscall.SIGTERM, s.Number == syscall.SIGINT && !s.Ignored():
+		r.ending = true
+		r.quit.Stop()
+		r.turns.giveBack()
+	case s.Number == syscall.SIGQUIT, s.Number == syscall.SIGINT, s.Number == syscall.SIGHUP && s.ToGroup:
+		// Some programs end, and others print their stacks or ignore the signal.
+		r.quitting = true
+		r.quit.Reset(r.cfg.killAfter)
+	}
+	r.Signal(s)
+}

@@ -1,0 +1,99 @@
+package rollout
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
+)
+
+// Help describes the Flags.
+const Help = `With --rollout, apply keeps the lock until all consumers work with the change,
+see fencekv rollout status. If one refuses it, or after Ctrl-C, apply writes the
+old values back with the same token and exits with 9. It also exits with 9 after
+fencekv rollout abort. In two cases it exits with 9 and undoes nothing: if this
+run has changed no keys, and if earlier failures keep consumers from testing the
+change. With FENCEKV_COMPAT=0.5, it undoes such an untested change.
+
+With --stages each,25%, one consumer of each service gets the change, then a
+quarter of all, and then the rest. A size can also be a number. Each stage has
+its own --check and --bake. The other consumers keep the previous values, but
+plain reads see the change at once.
+
+With --repeat-trial, you can deploy or scale in meanwhile. If a consumer ends
+without reporting a failure, a successor takes its place, and the bake begins
+again. A second such end in the same place fails the rollout.`
+
+// Flags are the flags of apply --rollout.
+type Flags struct {
+	On        bool
+	bake      time.Duration
+	check     string
+	stages    []string // their sizes
+	repeats   bool     // --repeat-trial
+	timeout   time.Duration
+	consumers int  // at least
+	insists   bool // --min-consumers was given
+}
+
+// Define adds the flags to cmd.
+func (r *Flags) Define(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.BoolVar(&r.On, "rollout", false, "wait until all consumers work with the change, and undo it if one does not")
+	flags.StringSliceVar(&r.stages, "stages", nil, "with --rollout, admit consumers in stages of these `sizes`, such as each,25% or 1,10, and then all")
+	flags.BoolVar(&r.repeats, "repeat-trial", false, "with --rollout, let a successor try the change if a consumer ends without reporting a failure")
+	flags.DurationVar(&r.bake, "bake", 0, "with --rollout, keep watching for this time after all are healthy")
+	flags.StringVar(&r.check, "check", "", "with --rollout, a `command` that must succeed once all are healthy, and every 5s of --bake")
+	cli.Protects(flags, "check", "no command checks the rollout")
+	flags.DurationVar(&r.timeout, "rollout-timeout", 10*time.Minute, "undo the change if no further consumer becomes healthy for this time")
+	flags.IntVar(&r.consumers, "min-consumers", 1, "with --rollout, the `number` of consumers that must report")
+}
+
+// Complete checks the flags after they are parsed.
+func (r *Flags) Complete(cmd *cobra.Command) error {
+	r.insists = cmd.Flags().Changed("min-consumers")
+	switch {
+	case !r.On && cmd.Flags().Changed("stages"):
+		return errors.New("--stages does not work without --rollout\nAdd --rollout")
+	case !r.On && cmd.Flags().Changed("repeat-trial"):
+		return errors.New("--repeat-trial does not work without --rollout\nAdd --rollout")
+	case !r.On:
+		return cli.RefuseFlags(cmd, "an apply without --rollout", "bake", "check", "rollout-timeout", "min-consumers")
+	case r.bake < 0 || r.consumers < 0 || r.timeout <= 0:
+		return errors.New("--bake and --min-consumers must not be negative, and --rollout-timeout must be above 0")
+	case r.check != "":
+		return cmp.Or(r.checkStages(cmd), proc.Supported())
+	}
+	return r.checkStages(cmd)
+}
+
+func (r *Flags) checkStages(cmd *cobra.Command) error {
+	if cmd.Flag("stages").Changed && (len(r.stages) == 0 || len(r.stages) > rollouts.MaxStages) {
+		return fmt.Errorf("--stages needs 1 to %d sizes, such as 1,25%%", rollouts.MaxStages)
+	}
+	largest := map[bool]int64{} // of shares, and of numbers
+	for i, size := range r.stages {
+		if size == wire.StageEach && !slices.Contains(r.stages[:i], size) {
+			continue
+		}
+		n, err := rollouts.StageSize(size, 100)
+		if err != nil {
+			return fmt.Errorf("--stages: %w\nThe last stage, for all consumers, follows by itself", err)
+		}
+		isShare := strings.HasSuffix(size, "%")
+		if n <= largest[isShare] {
+			return fmt.Errorf("--stages: %s is not more than an earlier size\nEach size includes the consumers of the stages before it, so sizes must rise, as in 1,3,50%%", size)
+		}
+		largest[isShare] = n
+	}
+	return nil
+}

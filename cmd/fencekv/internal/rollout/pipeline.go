@@ -1,0 +1,189 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/masking"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
+)
+
+// Verify is run for a plan without changes, before any lock is taken. A job that is run again must not
+// succeed just because its first run has written the values.
+func (r *Flags) Verify(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.Plan, f *plans.Flags) error {
+	if !r.On || f.Dry {
+		return nil
+	}
+	prefix := p.Have.Prefix
+	s, err := trees.ReadRollout(ctx, c, prefix, namedConsumers)
+	switch {
+	case err != nil:
+		return err
+	case s.State == wire.RolloutRefused:
+		return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("%w\n%s", refusalOf(&s), trees.AdviseRefusal(ctx, c, &s)))
+	case s.State == wire.RolloutStuck || s.State == wire.RolloutRolling || trees.IsUnderWay(s.Rollout):
+		return a.WithToken(ctx, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error { return r.resume(ctx, a, c, p, token, f) })
+	case !r.insists: // there is nothing to roll out, so nobody has to try it
+		return nil
+	}
+	return r.checkConsumers(&s)
+}
+
+// resume watches the rollout of keys that matched the plan before the lock was taken. The previous holder
+// may have undone them since, and consumers that work with the old values say nothing about the plan.
+func (r *Flags) resume(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.Plan, token uint64, f *plans.Flags) error {
+	now, err := p.Refresh(ctx, f)
+	if err != nil {
+		return err
+	}
+	if len(now.Changes) == 0 {
+		return r.Run(ctx, a, c, now, token, f)
+	}
+	since, err := trees.ReadChanges(ctx, c.Client, p.Have.Prefix, 0, client.AfterRevision(p.Have.Revision))
+	if err != nil {
+		return err
+	}
+	return trees.Outdated(p.Have.Prefix, since.Changes, "Nothing was applied. Check these changes before you run the command again.")
+}
+
+// pipeline writes a change, watches its consumers, and undoes the change if they don't work with it.
+// It makes all writes with one token, so the store refuses them once somebody else has taken over.
+type pipeline struct {
+	*Flags
+	app    *cli.App
+	client *cli.Caller
+	prefix string
+
+	changes []tree.Change
+	kinds   tree.Kinds   // that the changes write
+	before  *client.Tree // read under the lock, so the undo doesn't depend on the store's history
+	guard   trees.Guard
+	record  rollouts.Record
+	secrets *masking.Mask // nil until mask is called
+
+	recorded bool          // the store has had the record
+	ended    *wire.Rollout // nil unless somebody else has aborted or accepted it
+
+	seen map[life]wire.Consumer // during stages
+
+	warned   bool   // of services without a canary
+	canaries int    // counts the admissions of consumers for whom no other one can speak
+	bakeFrom uint64 // the highest wire.Trials.BakeFrom
+}
+
+// Run rolls a plan out. ctx ends when the lock of the prefix is lost, or at Ctrl-C.
+func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.Plan, token uint64, f *plans.Flags) error {
+	p := &pipeline{Flags: r, app: a, client: c, prefix: plan.Have.Prefix, changes: plan.Changes, kinds: plan.Want.Kinds}
+	p.record = rollouts.Record{Phase: wire.PhaseRolling, Holder: cli.DefaultHolder(a), Token: token, Changes: int64(len(p.changes)), Reason: f.Reason, Yields: true, KnowsUnrelated: true}
+	if err := p.prepare(ctx, plan); err != nil {
+		return err
+	}
+	alive, err := c.Lock(ctx, rollouts.PipelineLock(p.prefix, token), client.LockOptions{Holder: p.record.Holder})
+	if err != nil {
+		return fmt.Errorf("--rollout takes a lock under %s%s: %w", wire.RolloutPrefix, p.prefix, err)
+	}
+	defer func() { _ = alive.Release(context.WithoutCancel(ctx)) }() // if this fails, the lease ends by itself
+	if len(p.changes) == 0 {
+		var written uint64
+		written, err = p.writeRecord(ctx)
+		p.record.Revision = cmp.Or(p.record.Revision, written) // stages that it continues keep that of their change
+	} else if p.record.Revision, err = plan.Commit(ctx, a, c.Client, token, f, p.recordOp()); err == nil {
+		fmt.Fprintf(a.Stderr, "%s applied%s\n", term.CountOf(len(p.changes), "change"), cli.AtRevision(f.Revisions, p.record.Revision))
+	}
+	if err != nil {
+		return err
+	}
+	p.recorded = true
+	s, err := p.watch(alive.Context())
+	if err == nil {
+		err = p.finish(ctx, s)
+	} else if !p.noticeEnd(ctx) {
+		err = p.undo(ctx, err)
+	}
+	if p.ended != nil {
+		return p.yield()
+	}
+	return err
+}
+
+func (p *pipeline) recordOp() client.Op { return p.recordOpIf(client.Condition{}) }
+
+func (p *pipeline) recordOpIf(c client.Condition) client.Op {
+	return client.PutOp(rollouts.RecordKey(p.prefix), p.record.Encode(), c).WithContentType(wire.TypeJSON)
+}
+
+// writeRecord stores only the record. That is outside the prefix, so a check makes it depend on the token.
+func (p *pipeline) writeRecord(ctx context.Context) (uint64, error) {
+	return p.write(ctx, []client.Op{client.CheckOp(p.prefix+"@rollout", client.Absent())})
+}
+
+// write stores the record together with ops, and returns the revision. It continues after ctx has
+// ended, because only the store knows whether the token is still valid.
+func (p *pipeline) write(ctx context.Context, ops []client.Op, options ...client.WriteOption) (uint64, error) {
+	ctx, options = context.WithoutCancel(ctx), append(options, client.Fence(p.record.Token))
+	for {
+		unended, err := p.ifUnended(ctx)
+		if err != nil {
+			return 0, err
+		}
+		done, err := p.client.Txn(ctx, p.prefix, append(slices.Clip(ops), p.recordOpIf(unended)), options...)
+		if err == nil {
+			return done.Revision, nil
+		}
+		if _, unknown := errors.AsType[*client.UnknownError](err); !unknown && p.noticeEnd(ctx) {
+			return 0, errEnded
+		}
+		if !isRecordMismatch(err, p.prefix) { // otherwise an earlier write of this pipeline has arrived late
+			return 0, err
+		}
+	}
+}
+
+// finish records that the rollout has succeeded.
+func (p *pipeline) finish(ctx context.Context, s *wire.RolloutStatus) error {
+	untried := p.findUntried(ctx)
+	p.record.Phase = wire.PhaseDone
+	if _, err := p.writeRecord(ctx); errors.Is(err, errEnded) {
+		return err
+	} else if err != nil {
+		cli.Notef(p.app, "fencekv: the consumers work with the change, but the rollout could not be marked as done\n")
+		return err
+	}
+	if s.Counts.Gone > 0 {
+		how := cmp.Or(term.Mark(p.record.RepeatTrial, "during the rollout"), "without trying the change")
+		cli.Notef(p.app, "fencekv: %s stopped reporting %s%s\n", term.CountOf(int(s.Counts.Gone), "consumer"), how, namesOf(s, wire.ConsumerGone))
+	}
+	if s.Counts.Dropped > 0 {
+		cli.Notef(p.app, "fencekv: %s had stopped reporting, and may run with old values%s\n", term.CountOf(int(s.Counts.Dropped), "consumer"), namesOf(s, wire.ConsumerDropped))
+	}
+	if s.Counts.Unrelated > 0 {
+		cli.Notef(p.app, "warning: %s failed for other reasons, and could not test the change%s\nTo see why: %s\n",
+			term.CountOf(int(s.Counts.Unrelated), "consumer"), namesOf(s, wire.ConsumerRefused, wire.ConsumerLost), trees.StatusCommand(p.prefix))
+	}
+	if untried != "" {
+		cli.Notef(p.app, "warning: no consumer has tried %s\n", untried)
+	}
+	fmt.Fprintf(p.app.Stderr, "rolled out: %s\n", trees.DescribeCounts(s.Counts))
+	return nil
+}
+
+// findUntried names the keys of the change that no healthy consumer has tried, if the cluster can say that.
+func (p *pipeline) findUntried(ctx context.Context) string {
+	s, err := trees.ReadRollout(ctx, p.client, p.prefix, 1, withStages)
+	if err != nil || s.Stages == nil || s.Stages.Untried == nil { // only a warning depends on it
+		return ""
+	}
+	more := s.Stages.Untried.More
+	return term.Printable(strings.Join(s.Stages.Untried.Keys, ", ")) + term.Mark(more > 0, fmt.Sprintf(" and %d more", more))
+}

@@ -1,0 +1,109 @@
+package rollout
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"strings"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/text/document"
+)
+
+// recordSize is more than the key and the value of a record need in a transaction.
+const recordSize = 16 << 10
+
+// prepare reads the old values. It returns an error if the change could not be watched or undone.
+func (p *pipeline) prepare(ctx context.Context, plan *plans.Plan) error {
+	s, err := trees.ReadRollout(ctx, p.client, p.prefix, 1)
+	if err != nil {
+		return err
+	}
+	if err := p.checkConsumers(&s); err != nil {
+		return err
+	}
+	if p.before, err = p.client.Tree(ctx, p.prefix); err != nil {
+		return err
+	}
+	maps.DeleteFunc(p.before.Keys, func(_ string, k client.TreeKey) bool { return !document.IsConfiguration(k.ContentType, k.Leased) })
+	if p.guard, err = trees.NewGuard(ctx, p.client.Client, p.prefix); err != nil {
+		return err
+	}
+	p.record.Keys = len(p.before.Keys) + plan.Count(tree.Add) - plan.Count(tree.Delete)
+	if err := p.prepareTrials(ctx); err != nil {
+		return err
+	}
+	if err := p.prepareStages(ctx, &s); err != nil {
+		return err
+	}
+	if len(p.changes) > 0 {
+		p.record.Previous = p.before.Revision
+		return p.checkUndo(ctx, plan)
+	}
+	if s.State == wire.RolloutStuck { // this run continues it
+		p.record.Previous, p.record.Reason = s.Rollout.Previous, s.Rollout.Reason
+	}
+	return nil
+}
+
+// checkConsumers returns an error if too few consumers report. Otherwise a missing right would make
+// every rollout succeed.
+func (r *Flags) checkConsumers(s *wire.RolloutStatus) error {
+	n := trees.CountConsumers(s.Counts) + int(s.Counts.Restarted)
+	if n >= r.consumers {
+		return nil
+	}
+	return fmt.Errorf("%s has %s, and --min-consumers is %d. Nothing was changed\n"+
+		"To report, consumers need --watch, the rights read,rollout on %[1]s, and a cluster whose upgrade is finalized\n"+
+		"Consumers that are down don't report either. %[4]s",
+		s.Prefix, term.CountOf(n, "consumer"), r.consumers, rollouts.AdvicePlainApply)
+}
+
+// checkUndo returns an error unless the change and its undo each fit into one transaction, and the
+// store would still accept the old values. Its schemas may have changed since they were written.
+func (p *pipeline) checkUndo(ctx context.Context, plan *plans.Plan) error {
+	var puts []client.Op
+	forward := recordSize + p.stagesSize()
+	back := forward
+	for _, c := range p.changes {
+		key := p.prefix + c.Key
+		old, existed := p.before.Keys[key]
+		forward += len(key) + len(c.Want.ContentType) + len(c.Want.Data)
+		back += len(key) + len(old.ContentType) + len(old.Value)
+		if existed {
+			puts = append(puts, p.restoreOp(c.Key, client.Condition{}))
+		}
+	}
+	const advice = "Leave out --rollout, or split the change. Nothing was changed"
+	if len(p.changes) >= fsm.MaxTxnOps || max(forward, back) > fsm.MaxTxnBytes {
+		return fmt.Errorf("--rollout needs a change that can be made and undone in one transaction, but this one is too large\n%s", advice)
+	}
+	if err := p.checkSpace(ctx, plan); err != nil || len(puts) == 0 {
+		return err
+	}
+	refusals, err := p.client.CheckTxn(ctx, p.prefix, puts)
+	if err == nil && len(refusals) > 0 && !plans.LacksSpace(&refusals[0]) { // checkSpace knows better
+		err = fmt.Errorf("--rollout could not undo this change, because the store would refuse the current values (%s %s)\n%s", refusals[0].Code, refusals[0].Key, advice)
+	}
+	return err
+}
+
+// checkSpace returns an error unless quotas and the store have space for the change and its undo. It
+// leaves other refusals to the change itself.
+func (p *pipeline) checkSpace(ctx context.Context, plan *plans.Plan) error {
+	failed := *p
+	failed.record.Failure = strings.Repeat("x", maxFailure)
+	ops := append(plan.Ops(p.changes), failed.recordOp())
+	refusals, err := p.client.CheckUndo(ctx, p.prefix, ops, client.Fence(p.record.Token), client.Reason(p.record.Reason))
+	if err == nil && len(refusals) > 0 && plans.LacksSpace(&refusals[0]) {
+		err = fmt.Errorf("--rollout would have no space to undo this change: %s\nNothing was changed", refusals[0].Detail)
+	}
+	return err
+}

@@ -1,0 +1,245 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/text/shell"
+)
+
+// prepareStages gives the record its stages. It returns an error if they could not hold consumers back, or if
+// this rollout would release those of another one. The pipeline has its lock, so no other one can begin.
+func (p *pipeline) prepareStages(ctx context.Context, s *wire.RolloutStatus) error {
+	continues := len(p.changes) == 0 && s.State == wire.RolloutStuck && s.Rollout.Stage != nil
+	switch {
+	case continues && (s.HeldBy == "" || len(p.stages) > 0):
+		return p.continueStages(ctx)
+	case s.HeldBy != "":
+		return fmt.Errorf("the rollout of %s has stages left, so some consumers don't have its change. Nothing was changed\n"+
+			"End it first. To see how: %s", s.HeldBy, trees.StatusCommand(s.HeldBy))
+	case len(p.changes) == 0 || len(p.stages) == 0:
+		return nil
+	}
+	now, err := trees.ReadRollout(ctx, p.client, p.prefix, 1, withStages)
+	obstacle := ""
+	if refusal, ok := errors.AsType[*client.Problem](err); ok && refusal.Field == "stages" {
+		obstacle = "the cluster runs a fencekv before 0.5.0"
+	} else if err != nil {
+		return err
+	} else {
+		obstacle = now.Stages.Obstacle
+	}
+	if obstacle == "" && now.Stages.Services == nil && slices.Contains(p.stages, wire.StageEach) {
+		obstacle = "the size each needs a cluster whose upgrade to 0.6.0 is finalized"
+	}
+	if obstacle != "" {
+		return fmt.Errorf("--stages can't hold the change back: %s\nNothing was changed", term.Printable(obstacle))
+	}
+	var deleted []string
+	for _, c := range p.changes {
+		if c.Kind == tree.Delete {
+			deleted = append(deleted, c.Key)
+		}
+	}
+	if len(deleted) > 0 && !now.Stages.Retained {
+		return fmt.Errorf("--stages can't hold the change back: it deletes %s, and the store may forget deleted keys while consumers need them\n"+
+			"Nothing was changed. To keep them, an administrator can run: %s", term.CountOf(len(deleted), "key"), shell.Command("fencekv policy set %s --retention 30d", p.prefix))
+	}
+	if p.bake == 0 && p.check == "" {
+		cli.Notef(p.app, "warning: without --bake or --check, a stage ends as soon as its consumers are healthy, so a later crash can reach all\n")
+	}
+	p.record.Stages = &rollouts.Stages{Stage: wire.Stage{Sizes: p.stages, Number: 1}, Deleted: deleted}
+	return nil
+}
+
+// continueStages takes over the stages of a pipeline that has died. The same consumers stay admitted.
+func (p *pipeline) continueStages(ctx context.Context) error {
+	stored, err := p.client.Get(ctx, rollouts.RecordKey(p.prefix))
+	if err != nil {
+		return err
+	}
+	var dead rollouts.Record
+	if err := json.Unmarshal(stored.Value, &dead); err != nil {
+		return fmt.Errorf("read %s: %w", stored.Key, err)
+	}
+	if rollouts.IsUnderWay(dead.Phase) { // otherwise somebody has just ended it
+		p.record.Stages, p.record.Revision, p.record.Changes = dead.Stages, cmp.Or(dead.Revision, stored.Revision), dead.Changes
+		p.record.RepeatTrial = p.record.RepeatTrial || dead.RepeatTrial
+	}
+	return nil
+}
+
+// stagesSize returns how many bytes the stages add to the record.
+func (p *pipeline) stagesSize() int {
+	if p.record.Stages == nil {
+		return 0
+	}
+	return len((&rollouts.Record{Stages: p.record.Stages}).Encode())
+}
+
+func withStages(q url.Values) { q.Set("stages", "true") }
+
+// readStatus returns the status, with the progress of the stage if the rollout has stages or repeats trials.
+func (p *pipeline) readStatus(ctx context.Context) (wire.RolloutStatus, error) {
+	if p.record.Stages == nil && !p.record.RepeatTrial {
+		return trees.ReadRollout(ctx, p.client, p.prefix, namedConsumers)
+	}
+	return trees.ReadRollout(ctx, p.client, p.prefix, namedConsumers, withStages)
+}
+
+// watchStages waits, checks and bakes for each stage that has a size, and then admits all consumers.
+func (p *pipeline) watchStages(ctx context.Context) error {
+	p.noteConsumers(ctx)
+	st := p.record.Stages
+	for st != nil && st.Number <= int64(len(st.Sizes)) {
+		task := trees.DescribeStage(&st.Stage)
+		fmt.Fprintln(p.app.Stderr, task)
+		s, err := p.watchUntil(ctx, task, func(s *wire.RolloutStatus) (bool, error) { return p.fillStage(ctx, s) })
+		if err != nil {
+			return err
+		}
+		p.record.OpenNextStage(s.Stages, s.StoreRevision)
+	}
+	if st == nil {
+		return nil
+	}
+	fmt.Fprintln(p.app.Stderr, trees.DescribeStage(&st.Stage))
+	_, err := p.await(ctx, "opening the last stage", func(s *wire.RolloutStatus) (bool, error) { return p.openStage(ctx, s) })
+	return err
+}
+
+// openStage reports whether s shows the stage that the pipeline has reached. If not, it writes the record.
+func (p *pipeline) openStage(ctx context.Context, s *wire.RolloutStatus) (bool, error) {
+	if err := p.findFailure(s); err != nil {
+		return false, err
+	}
+	if s.Rollout.Stage != nil && s.Rollout.Stage.Number == p.record.Stages.Number {
+		return true, nil
+	}
+	return false, p.writeStages(ctx)
+}
+
+// fillStage admits the consumers that the stage lacks, and reports whether all of them work with the change.
+func (p *pipeline) fillStage(ctx context.Context, s *wire.RolloutStatus) (bool, error) {
+	if open, err := p.openStage(ctx, s); !open {
+		return false, err
+	}
+	n, st := s.Stages, p.record.Stages
+	if n.Untested {
+		return false, errUntested
+	}
+	if n.NoCanary > 0 && !p.warned && !slices.Contains(st.Sizes, wire.StageEach) {
+		p.warned = true
+		cli.Notef(p.app, "warning: this stage has no canary for %s, such as that of %s\nTo give every service one, begin --stages with each\n",
+			term.CountOf(int(n.NoCanary), "service"), term.Printable(n.NoCanaryFor))
+	}
+	isFirst := st.Chosen == 0
+	if !p.record.AdmitMore(n, s.StoreRevision) {
+		return p.arePlacesFilled(s) && n.Healthy == n.Admitted, nil
+	}
+	if countUnfilled(s) > 0 { // a successor may be new, and may stop
+		p.noteConsumers(ctx)
+	}
+	if isFirst && n.More == n.Consumers {
+		cli.Notef(p.app, "warning: the first stage admits all consumers of the change, so none is held back\n")
+	}
+	if n.Admitted == 0 || countUnfilled(s) > 0 || st.Sizes[max(st.Number, 1)-1] == wire.StageEach {
+		p.canaries++
+	}
+	return false, p.writeStages(ctx)
+}
+
+// writeStages writes the record. It returns only a refusal. After an outage, the next status shows whether
+// the write has to be made again.
+func (p *pipeline) writeStages(ctx context.Context) error {
+	_, err := p.writeRecord(ctx)
+	if _, unknown := errors.AsType[*client.UnknownError](err); unknown {
+		return nil
+	}
+	if _, unavailable := errors.AsType[*client.UnavailableError](err); unavailable {
+		return nil
+	}
+	return err
+}
+
+// life names one process of a consumer.
+type life struct {
+	name      string
+	startedMs int64
+}
+
+// noteConsumers remembers the consumers of a rollout in stages. After its undo, the status omits the dead.
+func (p *pipeline) noteConsumers(ctx context.Context) {
+	if p.record.Stages == nil {
+		return
+	}
+	s, err := trees.ReadRollout(ctx, p.client, p.prefix, wire.MaxPage)
+	if err != nil || s.Change == nil { // only a message depends on it
+		return
+	}
+	if p.seen == nil {
+		p.seen = map[life]wire.Consumer{}
+	}
+	for _, c := range s.Consumers {
+		endedBefore := (hasEnded(c) || c.Restarted) && c.At < s.Change.At // such times sort as text
+		if !endedBefore && c.State != wire.ConsumerDropped {
+			p.seen[life{c.Name, c.StartedMs}] = c
+		}
+	}
+}
+
+// nameEnded says which of the noted consumers no longer run.
+func (p *pipeline) nameEnded(ctx context.Context) {
+	if len(p.seen) == 0 {
+		return
+	}
+	s, err := trees.ReadRollout(ctx, p.client, p.prefix, wire.MaxPage)
+	if err != nil {
+		return
+	}
+	complete := len(s.Consumers) < wire.MaxPage
+	var names []string
+	for _, c := range p.seen {
+		runs := slices.ContainsFunc(s.Consumers, func(now wire.Consumer) bool {
+			return now.Name == c.Name && now.StartedMs == c.StartedMs && !hasEnded(now)
+		})
+		if !runs && (complete || hasEnded(c)) {
+			names = append(names, term.Printable(c.Name))
+		}
+	}
+	slices.Sort(names)
+	if names = slices.Compact(names); len(names) == 0 {
+		return
+	}
+	list := strings.Join(names[:min(len(names), namedConsumers)], ", ")
+	if more := len(names) - namedConsumers; more > 0 {
+		list += fmt.Sprintf(" and %d more", more)
+	}
+	cli.Notef(p.app, "fencekv: %s ended during the rollout: %s\nRestart each one that has not been restarted or replaced\n", term.CountOf(len(names), "consumer"), list)
+}
+
+func hasEnded(c wire.Consumer) bool {
+	return c.State == wire.ConsumerLost || c.State == wire.ConsumerGone || c.State == wire.ConsumerDropped
+}
+
+// describeProgress says how many consumers are healthy. While a stage holds others back, it counts its own.
+func describeProgress(s *wire.RolloutStatus) string {
+	text := trees.DescribeCounts(s.Counts)
+	if n := s.Stages; n != nil && s.HeldBy == s.Prefix {
+		text = fmt.Sprintf("%d of %s healthy, %d held back", n.Healthy, term.CountOf(int(n.Admitted), "admitted consumer"), n.Consumers-n.Admitted)
+	}
+	return text + describeUnfilled(s)
+}
