@@ -24,7 +24,8 @@ func (t *Tree) JSON(prefix string) []byte {
 
 // Decode decodes the document of [Tree.JSON] into a struct or a map, as package encoding/json does. A number in a
 // value of type any becomes a json.Number, so that it is never rounded. A number in a time.Duration counts
-// nanoseconds, and log/slog gets a warning about it once.
+// nanoseconds. log/slog gets one warning about each likely mistake, such as a duration of 30, or an unused key
+// pool_size beside an unset field PoolSize.
 func (t *Tree) Decode(prefix string, into any) error {
 	return t.bind(prefix, into, false)
 }
@@ -33,6 +34,8 @@ func (t *Tree) Decode(prefix string, into any) error {
 //
 //   - A time.Duration takes text such as 30s.
 //   - A string takes a number or a boolean, such as a password of digits. Numbers and booleans take their text.
+//   - A boolean also takes 1, yes, on and their opposites, in any case.
+//   - A slice takes text with commas, such as a,b, or the text of a JSON list.
 //   - A nested struct or map takes flat keys such as db.host and DB_HOST. If the section has the same key, that
 //     one counts, with a warning.
 //
@@ -45,10 +48,10 @@ func (t *Tree) Convert(prefix string, into any) error {
 var loggedWarnings sync.Map
 
 func (t *Tree) bind(prefix string, into any, convert bool) error {
-	warnings, err := bind.Decode(t.JSON(prefix), into, convert)
+	warnings, err := bind.Decode(t.JSON(prefix), into, bind.Options{Convert: convert})
 	for _, warning := range warnings {
 		if _, logged := loggedWarnings.LoadOrStore(warning, true); !logged {
-			slog.Warn("fencekv: "+warning, "prefix", prefix)
+			slog.Warn("fencekv: "+warning.Text, "prefix", prefix)
 		}
 	}
 	return err

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/bind"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -21,7 +22,8 @@ type ConfigOptions[T any] struct {
 	// Layers are prefixes that end in a slash. A later one overrides the earlier ones. You need the right read on
 	// each, and rollout on the last.
 	Layers []string
-	// Convert decodes like [Tree.Convert], so that 30s is a duration and 123456 can be a string.
+	// Convert decodes like [Tree.Convert], so that 30s is a duration and 123456 can be a string. A later layer
+	// then also wins if it spells a key differently, such as DB_HOST for db.host.
 	Convert bool
 	// Optional lists the layers that may be empty. Any other empty layer is an error.
 	Optional []string
@@ -43,8 +45,8 @@ type ConfigOptions[T any] struct {
 	// OnChange gets each value after the first, once it is current. An error or a panic refuses it, and the
 	// previous value becomes current again.
 	OnChange func(*T) error
-	// OnError gets each refusal, each [CutOffError], doubtful values such as a duration without a unit, and
-	// trouble with the cache or the reports. Default: a warning to log/slog.
+	// OnError gets each refusal, each [CutOffError], doubtful values such as a duration of 30, and trouble with
+	// the cache or the reports. Default: a warning to log/slog. Warnings about unused keys always go there.
 	OnError func(error)
 }
 
@@ -65,9 +67,9 @@ type LiveConfig[T any] struct {
 	source  *configSource
 	cache   configCache
 	store   string
-	warned  []string       // about the last document that was decoded
-	good    configDocument // of current
-	refusal configRefusal  // zero if the newest answer was accepted
+	warned  map[bind.Warning]bool // about the last document that was decoded
+	good    configDocument        // of current
+	refusal configRefusal         // zero if the newest answer was accepted
 	retries checkRetries
 }
 
@@ -170,7 +172,7 @@ func (l *LiveConfig[T]) start(ctx context.Context) error {
 
 func (l *LiveConfig[T]) useCache() bool {
 	saved, err := l.cache.read(l.options.StrictCache)
-	if saved != nil && !saved.equals(l.refusal.document) {
+	if saved != nil && !l.isRefused(*saved) {
 		l.reporter.hide(saved.values(nil))
 		err = l.use(*saved).why
 	}
@@ -209,16 +211,18 @@ func (l *LiveConfig[T]) receive(a *configAnswer) {
 		l.reporter.forgetRevisions()
 		l.retries.first = nil
 	}
-	document := configDocument{a.Digest, a.Document}
+	document := configDocument{a.Digest, a.Document, a.Origins}
 	tree := &Tree{Revision: a.Revision, Held: a.Held, Keys: document.values(a.Origins)}
 	before := l.refusal
+	isNew := !l.bindsAlike(document, before.document)
 	switch {
 	case a.verdict != nil:
 		l.refusal = configRefusal{why: a.verdict}
-	case document.equals(l.good):
+	case document.equals(l.good) && l.bindsAlike(document, l.good):
+		l.good = document
 		l.refusal = configRefusal{}
 	default:
-		if document.Digest != before.document.Digest { // a rollout must not miss the refusal
+		if isNew { // a rollout must not miss the refusal
 			l.reporter.Trying(tree)
 		}
 		l.refusal = l.use(document)
@@ -229,7 +233,7 @@ func (l *LiveConfig[T]) receive(a *configAnswer) {
 	l.problem.Store(new(l.refusal.why))
 	l.retries.answer = nil
 	if l.refusal.byCheck && l.retries.limit > 0 {
-		l.retries.schedule(a, failedCheck{tree, l.refusal.why}, document.Digest != before.document.Digest)
+		l.retries.schedule(a, failedCheck{tree, l.refusal.why}, isNew)
 	}
 	if why := l.refusal.why; why != nil {
 		l.reportRefusal(tree, why)

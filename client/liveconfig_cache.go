@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,7 +22,7 @@ type configCache struct {
 	path      string // empty if there is no cache
 	layers    []string
 	endpoints []string
-	written   string // the digest that this process wrote last
+	written   configDocument // by this process
 }
 
 // configCacheFile is the format that all clients share.
@@ -73,7 +74,8 @@ func (c *configCache) read(checksOrigin bool) (*configDocument, error) {
 
 // write replaces the file in one step. It can't use package durable, which would add a module to users' programs.
 func (c *configCache) write(d configDocument) error {
-	if c.path == "" || c.written == d.Digest {
+	isWritten := c.written.Digest == d.Digest && maps.Equal(c.written.Origins, d.Origins)
+	if c.path == "" || isWritten {
 		return nil
 	}
 	if old, err := os.Stat(c.path); err == nil && !old.Mode().IsRegular() {
@@ -90,7 +92,7 @@ func (c *configCache) write(d configDocument) error {
 	if err != nil {
 		return errors.Join(err, os.Remove(file.Name()))
 	}
-	c.written = d.Digest
+	c.written = d
 	return nil
 }
 

@@ -14,6 +14,9 @@ import (
 type configDocument struct {
 	Digest string          `json:"digest"`
 	JSON   json.RawMessage `json:"document"`
+
+	// Origins has the layer of each key. Only caches of Go clients from 0.8.0 on have it.
+	Origins map[string]string `json:"origins,omitempty"`
 }
 
 func (d configDocument) isComplete() bool {
@@ -42,7 +45,7 @@ func (d configDocument) values(origins map[string]string) map[string]TreeKey {
 }
 
 func (d configDocument) parse() (parsed any) {
-	_, _ = bind.Decode(d.JSON, &parsed, false) // it is valid, or empty
+	_, _ = bind.Decode(d.JSON, &parsed, bind.Options{}) // it is valid, or empty
 	return parsed
 }
 

@@ -90,7 +90,7 @@ func (s *configSource) interpret(a *Answer, err error) (*configAnswer, error) {
 		err = nil
 	} else if err == nil && a.Status != http.StatusNotModified {
 		answer, err = decodeAnswer[configAnswer](a)
-		if err == nil && (answer.ETag == "" || !(configDocument{answer.Digest, answer.Document}).isComplete()) {
+		if err == nil && (answer.ETag == "" || !(configDocument{Digest: answer.Digest, JSON: answer.Document}).isComplete()) {
 			err = errors.New("read response: it has no document")
 		}
 	}

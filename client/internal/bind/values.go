@@ -1,0 +1,141 @@
+package bind
+
+import (
+	"bytes"
+	"encoding"
+	"encoding/json"
+	"reflect"
+	"strconv"
+	"strings"
+	"time"
+)
+
+func (f *fitter) fitDuration(value json.RawMessage, path string) json.RawMessage {
+	if number, err := strconv.ParseInt(string(value), 10, 64); err == nil && meansOtherUnit(time.Duration(number)) {
+		advice := "Write a unit, as in 30s"
+		if !f.convert {
+			advice += ", and use Convert"
+		}
+		f.warn("%s is a duration without a unit, so it counts nanoseconds. %s", path, advice)
+	}
+	var text string
+	_ = json.Unmarshal(value, &text) // anything else leaves it empty
+	duration, err := time.ParseDuration(text)
+	if err != nil {
+		return value
+	}
+	return strconv.AppendInt(nil, int64(duration), 10)
+}
+
+// meansOtherUnit reports whether a number probably counts seconds or milliseconds. Zero and negative numbers
+// usually switch something off.
+func meansOtherUnit(d time.Duration) bool {
+	if d <= 0 || d >= time.Second {
+		return false
+	}
+	isHoursInMilliseconds := d%time.Millisecond != 0 && (d*time.Millisecond)%time.Hour == 0
+	return d < time.Millisecond || isHoursInMilliseconds
+}
+
+func toBoolean(value json.RawMessage) json.RawMessage {
+	text, _ := textOf(value)
+	switch strings.ToLower(strings.TrimSpace(text)) {
+	case "true", "t", "1", "yes", "y", "on":
+		return json.RawMessage("true")
+	case "false", "f", "0", "no", "n", "off":
+		return json.RawMessage("false")
+	}
+	return value
+}
+
+func (f *fitter) fitList(value json.RawMessage, t reflect.Type, path string) json.RawMessage {
+	items, ok := itemsOf(value, t)
+	if !ok {
+		return value
+	}
+	for i := range items {
+		item := &node{value: items[i]}
+		f.fit([]*node{item}, t.Elem(), path+"[]")
+		items[i] = item.appendJSON(nil)
+	}
+	return encode(items)
+}
+
+// itemsOf takes a list, its JSON as text, or text with commas.
+func itemsOf(value json.RawMessage, t reflect.Type) (items []json.RawMessage, ok bool) {
+	text, isText := textOf(value)
+	text = strings.TrimSpace(text)
+	switch {
+	case !isText:
+		err := json.Unmarshal(value, &items)
+		return items, err == nil
+	case t.Elem().Kind() == reflect.Uint8: // text is base64 there
+	case strings.HasPrefix(text, "[") && strings.HasSuffix(text, "]"):
+		ok = json.Unmarshal([]byte(text), &items) == nil
+	case !isList(withoutPointers(t.Elem())):
+		items, ok = splitAtCommas(text)
+	}
+	if t.Kind() == reflect.Array && t.Len() < len(items) { // encoding/json would cut it
+		return nil, false
+	}
+	return items, ok
+}
+
+// splitAtCommas refuses an item in quotes, because they may be meant to protect a comma.
+func splitAtCommas(text string) (items []json.RawMessage, ok bool) {
+	if text == "" {
+		return []json.RawMessage{}, true
+	}
+	for item := range strings.SplitSeq(strings.TrimSuffix(text, ","), ",") {
+		item = strings.TrimSpace(item)
+		if strings.IndexAny(item, `"'`) == 0 {
+			return nil, false
+		}
+		items = append(items, encode(item))
+	}
+	return items, true
+}
+
+func isList(t reflect.Type) bool {
+	if implements[encoding.TextUnmarshaler](t) {
+		return false
+	}
+	return t.Kind() == reflect.Slice || t.Kind() == reflect.Array
+}
+
+// textOf returns the characters of a string, a number or a boolean.
+func textOf(value json.RawMessage) (text string, ok bool) {
+	value = quote(value)
+	ok = bytes.HasPrefix(value, []byte(`"`)) && json.Unmarshal(value, &text) == nil
+	return text, ok
+}
+
+// quote turns a number or a boolean into a string with the same characters.
+func quote(value json.RawMessage) json.RawMessage {
+	if !isNumberOrBoolean(value) {
+		return value
+	}
+	return encode(string(value))
+}
+
+// unquote is the inverse of quote.
+func unquote(value json.RawMessage) json.RawMessage {
+	var text string
+	if json.Unmarshal(value, &text) != nil || !isNumberOrBoolean([]byte(text)) {
+		return value
+	}
+	return json.RawMessage(text)
+}
+
+func isNumberOrBoolean(text []byte) bool {
+	return len(text) > 0 && strings.IndexByte("-0123456789tf", text[0]) >= 0 && json.Valid(text)
+}
+
+// encode doesn't escape HTML, because a json.RawMessage of the program would show that.
+func encode(value any) json.RawMessage {
+	var out bytes.Buffer
+	encoder := json.NewEncoder(&out)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(value) // it comes from JSON
+	return bytes.TrimSpace(out.Bytes())
+}
