@@ -211,6 +211,7 @@ func parseSettings(pairs []string) settings {
 func (l *life) LookPath(name string) (string, error)       { return name, nil }
 func (l *life) CatchSignals() (<-chan proc.Signal, func()) { return l.signals, func() {} }
 func (l *life) CatchHangups() (<-chan os.Signal, func())   { return nil, func() {} }
+func (l *life) OutliveReaders()                            {}
 
 // Run is the --exec of render.
 func (l *life) Run(context.Context, proc.Command) error {

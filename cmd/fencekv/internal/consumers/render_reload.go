@@ -141,6 +141,14 @@ func (r *renderer) run(ctx context.Context, c proc.Command, mask *masking.Mask, 
 		of *io.Writer
 		to io.Writer
 	}{{&c.Stdout, term.HandOver(r.app.Stdout)}, {&c.Stderr, term.HandOver(r.app.Stderr)}} {
+		if r.cfg.Watch && proc.HasLostReader(output.to) { // SIGPIPE would kill the script at its first word
+			nowhere, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
+			if err != nil {
+				return err
+			}
+			defer nowhere.Close()
+			output.to = nowhere
+		}
 		to, end, err := r.maskOutput(output.to, *output.of, mask)
 		if err != nil {
 			return err

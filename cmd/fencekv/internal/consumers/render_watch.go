@@ -34,6 +34,9 @@ type watchedFiles struct {
 // watch keeps the files up to date until ctx ends.
 func (r *renderer) watch(ctx context.Context, c *cli.Caller) error {
 	w := &watchedFiles{renderer: r, compared: true}
+	if !slices.ContainsFunc(r.cfg.files, func(f renderedFile) bool { return f.out == toStdout }) {
+		r.app.Host.OutliveReaders()
+	}
 	if !compat.RenderHangup.On() {
 		hangups, stopCatching := r.app.Host.CatchHangups()
 		defer stopCatching()

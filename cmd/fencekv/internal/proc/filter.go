@@ -30,7 +30,8 @@ func NewFiltered(filter io.Writer) (*Filtered, error) {
 	f := &Filtered{File: to, from: from, filter: filter, copied: make(chan struct{})}
 	go func() {
 		defer close(f.copied)
-		_, _ = io.Copy(filter, from) // Close interrupts it
+		_, _ = io.Copy(filter, from)     // Close interrupts it
+		_, _ = io.Copy(io.Discard, from) // if the filter has failed, the script must not block
 	}()
 	return f, nil
 }

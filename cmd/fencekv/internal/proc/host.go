@@ -19,6 +19,8 @@ type Host interface {
 	CatchSignals() (caught <-chan Signal, stop func())
 	// CatchHangups catches only SIGHUP.
 	CatchHangups() (caught <-chan os.Signal, stop func())
+	// OutliveReaders keeps this process running if the reader of its standard output or error exits.
+	OutliveReaders()
 }
 
 // Process is a running command. Work describes the methods.
@@ -60,6 +62,9 @@ func (local) CatchHangups() (<-chan os.Signal, func()) {
 	signal.Notify(caught, syscall.SIGHUP)
 	return caught, func() { signal.Stop(caught) }
 }
+
+// Unlike signal.Ignore, this leaves the programs that fencekv starts their own SIGPIPE.
+func (local) OutliveReaders() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }
 
 // WhenEnded returns w.Ended.
 func (w *Work) WhenEnded() <-chan struct{} { return w.Ended }

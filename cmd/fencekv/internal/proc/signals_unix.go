@@ -3,6 +3,7 @@
 package proc
 
 import (
+	"io"
 	"os"
 	"os/signal"
 	"strings"
@@ -27,7 +28,23 @@ func catch(c chan<- os.Signal, terminal bool) {
 		signal.Notify(c, syscall.SIGTSTP)
 	}
 	// A message to a pager that has exited must not end fencekv.
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	Local.OutliveReaders()
+}
+
+// HasLostReader reports whether output is a pipe or socket whose other end is closed.
+func HasLostReader(output io.Writer) (lost bool) {
+	file, isFile := output.(*os.File)
+	if !isFile {
+		return false
+	}
+	if raw, err := file.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { // fails only for a closed file
+			polled := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}
+			_, err := unix.Poll(polled, 0)
+			lost = err == nil && polled[0].Revents&(unix.POLLERR|unix.POLLHUP) != 0
+		})
+	}
+	return lost
 }
 
 // SignalNamed returns the signal with a name such as HUP or sigusr1, or 0 if there is none.

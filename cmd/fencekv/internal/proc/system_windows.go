@@ -40,3 +40,6 @@ func dieOfInterrupt()                  {}
 func flushSignals()                    {}
 
 func signalName(s syscall.Signal) string { return s.String() }
+
+// HasLostReader returns false, because no script runs here.
+func HasLostReader(io.Writer) bool { return false }
