@@ -101,6 +101,9 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rol
 			return err
 		}
 		p.NoteOthers(cmd.Context(), a, f)
+		if f.Dry {
+			return r.Preview(cmd.Context(), a, c, p)
+		}
 		return r.Verify(cmd.Context(), a, c, p, f)
 	}
 	asks := f.Prune && !a.Flags.Yes

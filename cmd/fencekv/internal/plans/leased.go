@@ -25,10 +25,9 @@ func noteOverwritten(a *cli.App, key string) {
 	cli.Notef(a, "warning: %s is a key that expires, and this overwrites it with one that stays. A program that keeps it registered will write it again\n", term.Printable(key))
 }
 
-// NoteOthers names the hotfixes and locks that a plan would meet. With -o json, only a review has these
-// notes. Other runs may end with a refusal, which must be all that they print on stderr.
+// NoteOthers names the hotfixes and locks that a plan would meet.
 func (p *Plan) NoteOthers(ctx context.Context, a *cli.App, f *Flags) {
-	if len(p.Changes) > 0 && (f.Dry || a.Flags.Output != cli.AsJSON) {
+	if len(p.Changes) > 0 && f.hasNotes(a) {
 		p.noteHotfixes(ctx, a, 0)
 		trees.NoteLocks(ctx, a, p.client, p.Have.Prefix)
 	}

@@ -22,7 +22,7 @@ import (
 // Verify is run for a plan without changes, before any lock is taken. A job that is run again must not
 // succeed just because its first run has written the values.
 func (r *Flags) Verify(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.Plan, f *plans.Flags) error {
-	if !r.On || f.Dry {
+	if !r.On {
 		return nil
 	}
 	prefix := p.Have.Prefix
@@ -64,6 +64,7 @@ type pipeline struct {
 	app    *cli.App
 	client *cli.Caller
 	prefix string
+	dry    bool // it only prepares, and has no lock
 
 	changes []tree.Change
 	kinds   tree.Kinds   // that the changes write
@@ -82,9 +83,13 @@ type pipeline struct {
 	bakeFrom uint64 // the highest wire.Trials.BakeFrom
 }
 
+func (r *Flags) newPipeline(a *cli.App, c *cli.Caller, plan *plans.Plan) *pipeline {
+	return &pipeline{Flags: r, app: a, client: c, prefix: plan.Have.Prefix, changes: plan.Changes, kinds: plan.Want.Kinds}
+}
+
 // Run rolls a plan out. ctx ends when the lock of the prefix is lost, or at Ctrl-C.
 func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.Plan, token uint64, f *plans.Flags) error {
-	p := &pipeline{Flags: r, app: a, client: c, prefix: plan.Have.Prefix, changes: plan.Changes, kinds: plan.Want.Kinds}
+	p := r.newPipeline(a, c, plan)
 	p.record = rollouts.Record{Phase: wire.PhaseRolling, Holder: cli.DefaultHolder(a), Token: token, Changes: int64(len(p.changes)), Reason: f.Reason, Yields: true, KnowsUnrelated: true}
 	if err := p.prepare(ctx, plan); err != nil {
 		return err
@@ -173,6 +178,9 @@ func (p *pipeline) finish(ctx context.Context, s *wire.RolloutStatus) error {
 	}
 	if untried != "" {
 		cli.Notef(p.app, "warning: no consumer has tried %s\n", untried)
+	}
+	if p.bake == 0 {
+		cli.Notef(p.app, "warning: apply did not keep watching, so a later crash undoes nothing. Next time, add --bake 1m\n")
 	}
 	fmt.Fprintf(p.app.Stderr, "rolled out: %s\n", trees.DescribeCounts(s.Counts))
 	return nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
@@ -20,13 +21,33 @@ import (
 // recordSize is more than the key and the value of a record need in a transaction.
 const recordSize = 16 << 10
 
+// Preview returns the error with which Run would refuse the plan itself. It needs only the right to read.
+func (r *Flags) Preview(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.Plan) error {
+	if !r.On || len(plan.Changes) == 0 {
+		return nil
+	}
+	p := r.newPipeline(a, c, plan)
+	p.dry = true
+	return p.prepare(ctx, plan)
+}
+
+// refuseForNow returns a refusal that is about the state of the fleet or the cluster. A preview only warns of it,
+// because that state may change before the plan is applied.
+func (p *pipeline) refuseForNow(refusal error) error {
+	if refusal == nil || !p.dry {
+		return refusal
+	}
+	cli.Notef(p.app, "warning: apply would fail now: %v\n", refusal)
+	return nil
+}
+
 // prepare reads the old values. It returns an error if the change could not be watched or undone.
 func (p *pipeline) prepare(ctx context.Context, plan *plans.Plan) error {
 	s, err := trees.ReadRollout(ctx, p.client, p.prefix, 1)
 	if err != nil {
 		return err
 	}
-	if err := p.checkConsumers(&s); err != nil {
+	if err := p.refuseForNow(p.checkConsumers(&s)); err != nil {
 		return err
 	}
 	if p.before, err = p.client.Tree(ctx, p.prefix); err != nil {
@@ -37,7 +58,7 @@ func (p *pipeline) prepare(ctx context.Context, plan *plans.Plan) error {
 		return err
 	}
 	p.record.Keys = len(p.before.Keys) + plan.Count(tree.Add) - plan.Count(tree.Delete)
-	if err := p.prepareTrials(ctx); err != nil {
+	if err := p.refuseForNow(p.prepareTrials(ctx)); err != nil {
 		return err
 	}
 	if err := p.prepareStages(ctx, &s); err != nil {
@@ -98,6 +119,9 @@ func (p *pipeline) checkUndo(ctx context.Context, plan *plans.Plan) error {
 // checkSpace returns an error unless quotas and the store have space for the change and its undo. It
 // leaves other refusals to the change itself.
 func (p *pipeline) checkSpace(ctx context.Context, plan *plans.Plan) error {
+	if p.dry { // this check needs a token, and the right to write the record
+		return nil
+	}
 	failed := *p
 	failed.record.Failure = strings.Repeat("x", maxFailure)
 	ops := append(plan.Ops(p.changes), failed.recordOp())

@@ -28,9 +28,13 @@ func (p *pipeline) prepareStages(ctx context.Context, s *wire.RolloutStatus) err
 	case continues && (s.HeldBy == "" || len(p.stages) > 0):
 		return p.continueStages(ctx)
 	case s.HeldBy != "":
-		return fmt.Errorf("the rollout of %s has stages left, so some consumers don't have its change. Nothing was changed\n"+
+		err := fmt.Errorf("the rollout of %s has stages left, so some consumers don't have its change. Nothing was changed\n"+
 			"End it first. To see how: %s", s.HeldBy, trees.StatusCommand(s.HeldBy))
-	case len(p.changes) == 0 || len(p.stages) == 0:
+		if err := p.refuseForNow(err); err != nil {
+			return err
+		}
+	}
+	if len(p.changes) == 0 || len(p.stages) == 0 {
 		return nil
 	}
 	now, err := trees.ReadRollout(ctx, p.client, p.prefix, 1, withStages)
@@ -46,7 +50,10 @@ func (p *pipeline) prepareStages(ctx context.Context, s *wire.RolloutStatus) err
 		obstacle = "the size each needs a cluster whose upgrade to 0.6.0 is finalized"
 	}
 	if obstacle != "" {
-		return fmt.Errorf("--stages can't hold the change back: %s\nNothing was changed", term.Printable(obstacle))
+		err := fmt.Errorf("--stages can't hold the change back: %s\nNothing was changed", term.Printable(obstacle))
+		if err := p.refuseForNow(err); err != nil || now.Stages == nil {
+			return err
+		}
 	}
 	var deleted []string
 	for _, c := range p.changes {

@@ -262,3 +262,26 @@ func (w Tree) nameOf(key string) string {
 	}
 	return w.layers[w.owner[key]].name
 }
+
+// Unpruned returns the keys that only the store has, and that --prune would delete in addition to changes.
+func (w Tree) Unpruned(have *trees.Tree, changes []tree.Change) (keys []string) {
+	lacking := map[string]bool{}
+	for key := range have.Values {
+		if _, wanted := w.Tree[key]; !wanted {
+			lacking[key] = true
+		}
+	}
+	for _, c := range changes {
+		delete(lacking, c.Key)
+	}
+	if len(lacking) == 0 || len(w.Tree) == 0 { // --prune refuses an empty file
+		return nil
+	}
+	pruned, _, _ := w.Compare(have, true)
+	for _, c := range pruned {
+		if c.Kind == tree.Delete && lacking[c.Key] {
+			keys = append(keys, c.Key)
+		}
+	}
+	return keys
+}
