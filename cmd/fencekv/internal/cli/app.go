@@ -72,6 +72,7 @@ type globalFlags struct {
 	Command    string         // such as "fencekv locks list"
 	Session    string         // where the chosen context keeps the secret of a sign-in; empty without a context
 	SignsOn    bool           // the command signs a person in, and sends none of their credentials
+	chosen     string         // name of the context in use
 	production string         // name of the context, if it asks before writes
 }
 

@@ -23,7 +23,7 @@ func Confirm(ctx context.Context, a *App, effect, question string) error {
 		return nil
 	}
 	screen := a.ScreenOf(a.Stderr)
-	if !screen.IsTerminal() || !a.ScreenOf(a.Stdin).IsTerminal() {
+	if !CanAsk(a) {
 		return errors.New("nothing was changed, because there is no terminal to ask on\nTo go ahead, add --yes.")
 	}
 	fmt.Fprint(a.Stderr, screen.Paint(term.Bold, question), " [y/N] ")
@@ -39,6 +39,11 @@ func Confirm(ctx context.Context, a *App, effect, question string) error {
 		fmt.Fprintln(a.Stderr)
 	}
 	return errDeclined
+}
+
+// CanAsk reports whether there is a terminal for the question of Confirm.
+func CanAsk(a *App) bool {
+	return a.ScreenOf(a.Stderr).IsTerminal() && a.ScreenOf(a.Stdin).IsTerminal()
 }
 
 // readAnswer reads one line and not a byte more, because the command may need the rest of its input.

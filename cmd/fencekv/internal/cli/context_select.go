@@ -102,6 +102,7 @@ func selectContext(a *App, cmd *cobra.Command) error {
 	for _, path := range []*string{&c.AuthTokenFile, &c.Login.File, &c.CACert, &c.Cert, &c.Key} {
 		*path = a.ExpandHome(*path)
 	}
+	a.Flags.chosen = name
 	if c.Production && (a.Env(envContextAgreed) != name || a.Env(EnvContextAddr) != c.Addr) {
 		a.Flags.production = name
 		a.Environ = append(slices.Clip(a.Environ), envContextAgreed+"="+name)
@@ -148,10 +149,28 @@ func GuardProduction(a *App, cmd *cobra.Command) error {
 		return nil
 	}
 	fmt.Fprintln(a.Stderr, a.ScreenOf(a.Stderr).Paint(term.Yellow, term.Printable(a.Flags.production)+" is a production context."))
-	if asksByItself(cmd) {
+	if asksByItself(cmd) || cmd.Annotations[ownQuestion] != "" {
 		return nil
 	}
 	return Confirm(cmd.Context(), a, "", "Run "+cmd.CommandPath()+" there?")
+}
+
+const ownQuestion = "own-question"
+
+// DeclareOwnQuestion tells GuardProduction that this run of cmd shows its plan first, and then asks if IsProduction.
+func DeclareOwnQuestion(cmd *cobra.Command) {
+	if cmd.Annotations == nil {
+		cmd.Annotations = map[string]string{}
+	}
+	cmd.Annotations[ownQuestion] = "true"
+}
+
+// IsProduction reports whether the context demands a question before a write.
+func (f *globalFlags) IsProduction() bool { return f.production != "" }
+
+// DescribeCluster returns the addresses in use, and their context.
+func (f *globalFlags) DescribeCluster() string {
+	return term.Printable(strings.Join(f.Endpoints, ", ") + term.Mark(f.chosen != "", " (context "+f.chosen+")"))
 }
 
 // asksByItself reports whether a command shows what it will do and asks, in every context.

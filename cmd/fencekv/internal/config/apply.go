@@ -3,30 +3,29 @@ package config
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/rollout"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
-	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
 func ApplyCommand(a *cli.App) *cobra.Command {
 	var f plans.Flags
 	var r rollout.Flags
+	var in input
 	cmd := &cobra.Command{
-		Use:   "apply FILE|DIR|- PREFIX/  |  apply PLAN|-",
+		Use:   "apply TARGET  |  apply FILE|DIR|- PREFIX/  |  apply PLAN|-",
 		Short: "Write a file of configuration to the keys under a prefix",
 		Long: `Write a file of configuration to the keys under a prefix. It can also be a
 directory with one file for each key. See what would change with fencekv diff.
+
+` + targetHelp + `
 
 Keys that are not in the file stay, unless you give --prune. With --prune, apply
 shows the plan and asks first. A script must pass --yes. An empty file is
@@ -58,13 +57,16 @@ FILE can also be the output of consul kv export, or of etcdctl get --prefix
 -w json. Its keys keep their names, without a leading slash, and must be under
 PREFIX/ unless you give --from. The plan lists what is left out: locks, keys
 with a lease, folders and flags.`,
-		Example:           "  fencekv apply web.yaml app/web/ --reason 'raise the limits'\n  fencekv apply --from-prefix app/staging/ app/prod/ --exclude db/\n  fencekv apply web.plan\n  etcdctl get --prefix /app/ -w json >app.json && fencekv apply app.json app/",
-		Args:              cobra.RangeArgs(1, 2),
+		Example:           "  fencekv apply prod.target.yaml\n  fencekv apply web.yaml app/web/ --reason 'raise the limits'\n  fencekv apply --from-prefix app/staging/ app/prod/ --exclude db/\n  fencekv apply web.plan\n  etcdctl get --prefix /app/ -w json >app.json && fencekv apply app.json app/",
+		Args:              in.checkArgs,
 		ValidArgsFunction: cli.ByPosition(cli.CompleteFiles, cli.CompleteKeys(a)),
-		RunE:              func(cmd *cobra.Command, args []string) error { return trees.Report(a, apply(a, cmd, args, &f, &r)) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return trees.Report(a, apply(a, cmd, args, &in, &f, &r))
+		},
 	}
 	f.Define(cmd)
 	r.Define(cmd)
+	r.DefineCheck(cmd)
 	cmd.Flags().BoolVar(&f.Dry, "dry-run", false, "only show what would change, and whether the store would accept it")
 	cmd.Flags().StringVar(&f.Reason, "reason", "", "`text` kept in the history")
 	cmd.Flags().DurationVar(&f.Wait, "wait", 2*time.Second, "how long to wait for the lock of the prefix, unless you give a token")
@@ -73,25 +75,18 @@ with a lease, folders and flags.`,
 
 // apply changes the keys under a prefix to those of a source, or as a saved plan says. With
 // --dry-run it only shows the changes.
-func apply(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rollout.Flags) error {
-	if err := r.Complete(cmd); err != nil {
+func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Flags, r *rollout.Flags) error {
+	if err := in.open(a, cmd, args, f, r); err != nil {
 		return err
 	}
 	c, err := a.Caller()
-	if err != nil {
+	if err := cmp.Or(err, a.CheckLock(in.prefix())); err != nil {
 		return err
 	}
 	// Read the file and compare before taking the lock. The lock makes others wait, and from then
 	// on these keys need a token.
-	var p *plans.Plan
-	var from source
-	if !hasSource(cmd, args) {
-		p, err = reviewSaved(a, cmd, c, args[0], f)
-	} else if from, err = parseSource(cmd, args, f); err == nil {
-		if err = a.CheckLock(from.prefix); err == nil {
-			p, err = from.review(cmd.Context(), a, c, f)
-		}
-	}
+	f.Holder = cli.DefaultHolder(a)
+	p, err := in.review(cmd.Context(), a, c, f)
 	if err != nil {
 		return err
 	}
@@ -102,11 +97,15 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rol
 		}
 		p.NoteOthers(cmd.Context(), a, f)
 		if f.Dry {
-			return r.Preview(cmd.Context(), a, c, p)
+			return preview(a, cmd, c, p, r)
 		}
 		return r.Verify(cmd.Context(), a, c, p, f)
 	}
-	asks := f.Prune && !a.Flags.Yes
+	question, err := in.question(a, cmd, c, p, f, r)
+	if err != nil {
+		return err
+	}
+	asks := question != ""
 	if asks {
 		if err := p.Show(cmd.Context(), a, f); err != nil {
 			return err
@@ -114,7 +113,7 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rol
 	}
 	p.NoteOthers(cmd.Context(), a, f)
 	if asks {
-		if err := cli.Confirm(cmd.Context(), a, "", "Apply this plan, which deletes "+term.CountOf(p.Count(tree.Delete), "key")+"?"); err != nil {
+		if err := cli.Confirm(cmd.Context(), a, "", question); err != nil {
 			return err
 		}
 	}
@@ -132,7 +131,7 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rol
 			if p, err = p.Refresh(ctx, f); err != nil {
 				return err
 			}
-			if err := cmp.Or(p.Show(cmd.Context(), a, f), plans.CheckPlanSize(p, f)); err != nil || len(p.Changes) == 0 && !r.On {
+			if err := cmp.Or(p.Show(cmd.Context(), a, f), plans.CheckPlanSize(p, f), in.checkUnasked(a, p)); err != nil || len(p.Changes) == 0 && !r.On {
 				return err
 			}
 			p.NoteHotfixesSince(ctx, a, reviewed)
@@ -142,34 +141,6 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rol
 		}
 		return writePlan(ctx, a, c, p, token, f)
 	}))
-}
-
-// reviewSaved returns what remains to do of a saved plan.
-func reviewSaved(a *cli.App, cmd *cobra.Command, c *cli.Caller, path string, f *plans.Flags) (*plans.Plan, error) {
-	saved, err := loadSaved(a, cmd, path)
-	if err != nil {
-		return nil, err
-	}
-	if err := a.CheckLock(saved.Prefix()); err != nil {
-		return nil, err
-	}
-	ctx, hide := trees.ShowKeysRead(cmd.Context(), a, "checking the plan for "+saved.Prefix())
-	defer hide()
-	f.Holder = cli.DefaultHolder(a)
-	return saved.Review(ctx, c, f)
-}
-
-// loadSaved reads the only argument of diff or apply, which must be a saved plan.
-func loadSaved(a *cli.App, cmd *cobra.Command, path string) (*plans.Saved, error) {
-	saved, err := plans.LoadSaved(cmd.Context(), a, path)
-	isNoPlan := errors.Is(err, plans.ErrNoPlan)
-	if from := cmd.Flag("from"); from.Changed && storedTree.MatchString(path) && (isNoPlan || errors.Is(err, fs.ErrNotExist)) {
-		return nil, fmt.Errorf("--from needs a file with an export of Consul or etcd\nFor keys in the store, write --from-prefix %s", shell.Word(from.Value.String()))
-	}
-	if isNoPlan {
-		return nil, fmt.Errorf("%s needs the prefix, because %s is not a saved plan\n%s FILE PREFIX/", cmd.Name(), cmp.Or(term.Mark(path == "-", "its input"), path), cmd.CommandPath())
-	}
-	return saved, cmp.Or(err, cli.RefuseFlags(cmd, "a saved plan", plans.MakingFlags...))
 }
 
 // writePlan writes the changes with a token of the prefix, and says that it did.

@@ -16,6 +16,7 @@ import (
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/rollout"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
@@ -30,6 +31,8 @@ var planFlags = append([]string{"out", "mode"}, plans.MakingFlags...)
 // diffFlags are the flags of diff.
 type diffFlags struct {
 	plans.Flags
+	input    input
+	rollout  rollout.Flags
 	exitCode bool
 	out      string
 	mode     safefile.Mode
@@ -40,10 +43,12 @@ type diffFlags struct {
 func DiffCommand(a *cli.App) *cobra.Command {
 	f := diffFlags{Flags: plans.Flags{Dry: true}}
 	cmd := &cobra.Command{
-		Use:   "diff FILE|DIR|- PREFIX/  |  diff PLAN  |  diff OLD [NEW]",
+		Use:   "diff TARGET|PLAN  |  diff FILE|DIR|- PREFIX/  |  diff OLD [NEW]",
 		Short: "Show what apply would change, or how two trees or versions differ",
 		Long: `Show what apply would change. If the store would refuse the changes, diff says
 why and exits with code 1, also with --exit-code.
+
+` + targetHelp + `
 
 ` + sourceHelp + `
 
@@ -59,14 +64,14 @@ present. fencekv history lists the versions and revisions.
 
 Values that a schema marks as writeOnly are hidden. A saved plan contains the
 new ones in plain text, but not the old ones.`,
-		Example: `  fencekv diff web.yaml app/web/ --prune --out web.plan
+		Example: `  fencekv diff prod.target.yaml --out prod.plan
   fencekv diff base.yaml app/prod/ --override prod.yaml
   fencekv diff --from-prefix app/staging/@17 app/prod/ --out prod.plan
   fencekv diff app/staging/ app/prod/
   fencekv diff app/web/@17 app/web/@25
   fencekv diff app/web/limits@v3 app/web/limits@v5
   fencekv diff app/web/ --from-backup monday.backup`,
-		Args:              cobra.RangeArgs(1, 2),
+		Args:              f.input.checkArgs,
 		ValidArgsFunction: cli.ByPosition(cli.OrFiles(cli.CompleteKeys(a)), cli.CompleteKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			changes, err := diff(a, cmd, args, &f)
@@ -80,6 +85,7 @@ new ones in plain text, but not the old ones.`,
 		},
 	}
 	f.Define(cmd)
+	f.rollout.Define(cmd)
 	cmd.Flags().BoolVar(&f.exitCode, "exit-code", false, "exit with code 8 if there are differences")
 	cmd.Flags().StringVar(&f.out, "out", "", "save the plan to this `file`, or with - to standard output")
 	f.mode.Define(cmd)
@@ -92,6 +98,15 @@ new ones in plain text, but not the old ones.`,
 func diff(a *cli.App, cmd *cobra.Command, args []string, f *diffFlags) ([]tree.Change, error) {
 	c, err := a.Caller()
 	if err != nil {
+		return nil, err
+	}
+	if f.input.isTarget() {
+		if err := cli.RefuseFlags(cmd, "a target", "from-backup", "leased"); err != nil {
+			return nil, err
+		}
+		return diffSource(a, cmd, c, args, f)
+	}
+	if err := cli.RefuseFlags(cmd, "a diff without a target", rollout.StrategyFlags...); err != nil {
 		return nil, err
 	}
 	// With the flags of a plan, a name that ends in a slash is a directory, even if it is missing.
@@ -108,7 +123,7 @@ func diff(a *cli.App, cmd *cobra.Command, args []string, f *diffFlags) ([]tree.C
 		}
 		return diffVersions(cmd.Context(), a, c.Client, args, f.Revisions)
 	case !hasSource(cmd, args):
-		return diffSaved(a, cmd, c, args[0], &f.Flags)
+		return diffSaved(a, cmd, c, args, f)
 	}
 	return diffSource(a, cmd, c, args, f)
 }
@@ -116,14 +131,14 @@ func diff(a *cli.App, cmd *cobra.Command, args []string, f *diffFlags) ([]tree.C
 // diffSource prints and returns the changes that apply would make, and saves them if asked.
 func diffSource(a *cli.App, cmd *cobra.Command, c *cli.Caller, args []string, f *diffFlags) ([]tree.Change, error) {
 	ctx, saves := cmd.Context(), cmd.Flags().Changed("out")
-	from, err := parseSource(cmd, args, &f.Flags)
+	err := f.input.open(a, cmd, args, &f.Flags, &f.rollout)
 	if err == nil && saves {
 		err = plans.CheckPlanPath(f.out)
 	}
 	if err != nil {
 		return nil, err
 	}
-	p, err := from.review(ctx, a, c, &f.Flags)
+	p, err := f.input.review(ctx, a, c, &f.Flags)
 	if err != nil {
 		return nil, err
 	}
@@ -135,36 +150,35 @@ func diffSource(a *cli.App, cmd *cobra.Command, c *cli.Caller, args []string, f 
 		return nil, err
 	}
 	p.NoteOthers(ctx, a, &f.Flags)
-	if p.Refused != nil || !saves {
-		return p.Changes, p.Refused
+	if err := preview(a, cmd, c, p, &f.rollout); err != nil || !saves {
+		return p.Changes, err
 	}
 	return p.Changes, p.Save(ctx, a, f.out, os.FileMode(f.mode), &f.Flags)
 }
 
 // diffSaved prints a saved plan, and returns those of its changes that apply would still make.
-func diffSaved(a *cli.App, cmd *cobra.Command, c *cli.Caller, path string, f *plans.Flags) ([]tree.Change, error) {
-	saved, err := loadSaved(a, cmd, path)
+func diffSaved(a *cli.App, cmd *cobra.Command, c *cli.Caller, args []string, f *diffFlags) ([]tree.Change, error) {
+	ctx := cmd.Context()
+	err := f.input.open(a, cmd, args, &f.Flags, &f.rollout)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("there is no saved plan %s\ndiff needs a plan, a file and a prefix, or a version of a key such as app/web@v3", path)
+		return nil, fmt.Errorf("there is no saved plan %s\ndiff needs a target, a plan, a file and a prefix, or a version of a key such as app/web@v3", args[0])
 	}
 	if err = cmp.Or(err, cli.RefuseFlags(cmd, "a saved plan", "out", "mode")); err != nil {
 		return nil, err
 	}
-	if err := saved.Show(cmd.Context(), a, f); err != nil {
+	if err := f.input.saved.Show(ctx, a, &f.Flags); err != nil {
 		return nil, err
 	}
-	ctx, hide := trees.ShowKeysRead(cmd.Context(), a, "checking the plan for "+saved.Prefix())
-	defer hide()
-	p, err := saved.Review(ctx, c, f)
+	p, err := f.input.review(ctx, a, c, &f.Flags)
 	if err != nil {
 		return nil, err
 	}
 	p.NoteOverwritten(a)
-	p.NoteOthers(ctx, a, f)
+	p.NoteOthers(ctx, a, &f.Flags)
 	if applied := p.Applied(); applied != "" {
 		cli.Notef(a, "%s\n", applied)
 	}
-	return p.Changes, p.Refused
+	return p.Changes, preview(a, cmd, c, p, &f.rollout)
 }
 
 // diffTrees prints and returns the differences between two stored trees.

@@ -20,7 +20,7 @@ type devConfig struct {
 	Data  string // data directory; empty for a temporary one, removed at the end
 	Port  int    // HTTP port of the first node; 0 takes free ports
 
-	Loads []string // FILE=PREFIX/
+	Loads []string // targets, or FILE=PREFIX/
 	Argv  []string // empty if there is no command
 }
 
@@ -96,7 +96,7 @@ func announceDev(a *cli.App, c *local.Cluster, dir string, temporary bool, took 
 func DevCommand(a *cli.App) *cobra.Command {
 	cfg := devConfig{}
 	cmd := &cobra.Command{
-		Use:   "dev [--load FILE=PREFIX/] [-- COMMAND [ARG...]]",
+		Use:   "dev [--load TARGET|FILE=PREFIX/] [-- COMMAND [ARG...]]",
 		Short: "Run a local cluster, until Ctrl-C or for one command",
 		Long: `Run a cluster on this machine, with one process for each node. If a node dies,
 it is started again, so you can kill one and watch the others. Ctrl-C stops
@@ -111,6 +111,7 @@ Exit code: the command's own (128 + N if signal N killed it), else 125 the node
 or a file failed, 126 the command cannot run, 127 no such command.`,
 		Example: `  fencekv dev
   fencekv status  # in a second terminal
+  fencekv dev --load staging.target.yaml -- pytest
   fencekv dev --load web.yaml=cfg/web/ -- pytest`,
 		Args: checkDevArguments,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -125,7 +126,7 @@ or a file failed, 126 the command cannot run, 127 no such command.`,
 	f.IntVar(&cfg.Nodes, "nodes", 3, "number of nodes, 1 to 9")
 	f.StringVar(&cfg.Data, "data", "", "`directory` to keep the data in (default: a temporary one, removed at the end)")
 	f.IntVar(&cfg.Port, "port", 8700, "HTTP port of the first node; each further node adds 10; 0 chooses free ports")
-	f.StringArrayVar(&cfg.Loads, "load", nil, "first write `FILE=PREFIX/` as fencekv apply does; repeatable, and later ones win")
+	f.StringArrayVar(&cfg.Loads, "load", nil, "first write a target or `FILE=PREFIX/` as fencekv apply does; repeatable, and later ones win")
 	return cmd
 }
 

@@ -198,11 +198,28 @@ func flagAdvice(cmd *cobra.Command, name string) string {
 	if strings.Trim(name, "0123456789.") == "" {
 		return "Put -- before an argument that begins with a dash."
 	}
-	// Cobra finds similar names only among commands.
-	names := &cobra.Command{SuggestionsMinimumDistance: min(2, len(name)/3)}
-	cmd.Flags().VisitAll(func(f *pflag.Flag) { names.AddCommand(&cobra.Command{Use: f.Name, Hidden: f.Hidden, RunE: cmd.RunE}) })
-	if similar := names.SuggestionsFor(name); len(similar) > 0 && len(name) > 1 {
-		return "Did you mean --" + strings.Join(similar[:min(len(similar), 3)], " or --") + "?"
+	var names []string
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden {
+			names = append(names, f.Name)
+		}
+	})
+	if similar := Similar(name, names); len(similar) > 0 {
+		return "Did you mean --" + strings.Join(similar, " or --") + "?"
 	}
 	return ""
+}
+
+// Similar returns up to three of the names that a mistyped word may stand for.
+func Similar(word string, names []string) []string {
+	if len(word) < 2 {
+		return nil
+	}
+	// Cobra finds similar names only among commands.
+	group := &cobra.Command{SuggestionsMinimumDistance: min(2, len(word)/3)}
+	for _, name := range names {
+		group.AddCommand(&cobra.Command{Use: name, Run: func(*cobra.Command, []string) {}})
+	}
+	similar := group.SuggestionsFor(word)
+	return similar[:min(len(similar), 3)]
 }

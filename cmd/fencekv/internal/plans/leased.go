@@ -27,7 +27,7 @@ func noteOverwritten(a *cli.App, key string) {
 
 // NoteOthers names the hotfixes and locks that a plan would meet.
 func (p *Plan) NoteOthers(ctx context.Context, a *cli.App, f *Flags) {
-	if len(p.Changes) > 0 && f.hasNotes(a) {
+	if len(p.Changes) > 0 && f.HasNotes(a) {
 		p.noteHotfixes(ctx, a, 0)
 		trees.NoteLocks(ctx, a, p.client, p.Have.Prefix)
 	}

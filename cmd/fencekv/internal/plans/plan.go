@@ -22,7 +22,8 @@ type Flags struct {
 	full      bool
 	Prune     bool
 	Revisions bool
-	Holder    string // that the lock will probably have; its name counts towards quotas
+	Holder    string   // that the lock will probably have; its name counts towards quotas
+	Strategy  Strategy // for a saved plan; nil without a target
 
 	// Only apply and import have these.
 	Dry    bool

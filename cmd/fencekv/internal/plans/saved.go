@@ -35,6 +35,9 @@ const makeNewPlan = "Nothing was applied. Make a new plan with fencekv diff --ou
 // Prefix returns the prefix whose keys the plan changes.
 func (s *Saved) Prefix() string { return s.file.Prefix }
 
+// Strategy returns how the plan is to be rolled out, or nil if it was not made from a target.
+func (s *Saved) Strategy() Strategy { return s.file.Strategy }
+
 // Show prints the plan as it was saved. It needs no cluster.
 func (s *Saved) Show(ctx context.Context, a *cli.App, f *Flags) error {
 	p := &Plan{Have: &trees.Tree{Prefix: s.file.Prefix, Revision: s.file.Revision, Kinds: s.kinds().have}, Want: s.want(), mask: s.mask(), saved: s}

@@ -21,7 +21,21 @@ import (
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
-const planFormat = 1
+// Releases before 0.8.0 would ignore a strategy, so a plan with one has a format that they refuse.
+const (
+	plainFormat    = 1
+	strategyFormat = 2
+)
+
+// Strategy says how a change is rolled out. It has the values of flags of apply, by their names.
+type Strategy map[string]string
+
+func (s Strategy) format() int {
+	if len(s) == 0 {
+		return plainFormat
+	}
+	return strategyFormat
+}
 
 // planFile is a saved plan as JSON. It has no time and no random part, so the same changes to the same
 // revision give the same file.
@@ -31,6 +45,7 @@ type planFile struct {
 	Prefix   string                `json:"prefix"`
 	Revision uint64                `json:"revision"` // at which the tree was read
 	InParts  bool                  `json:"inParts,omitempty"`
+	Strategy Strategy              `json:"strategy,omitempty"`
 	Changes  planList[savedChange] `json:"changes"`
 	Notes    planList[string]      `json:"notes,omitempty"`
 	// Sum finds damage and edits by hand. It is no signature. It covers the fields and not the bytes,
@@ -111,7 +126,7 @@ func (p *Plan) Save(ctx context.Context, a *cli.App, path string, mode os.FileMo
 	if err != nil {
 		return err
 	}
-	file, secrets := p.file(m, f.InParts)
+	file, secrets := p.file(m, f)
 	var text bytes.Buffer
 	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false)
@@ -151,8 +166,11 @@ func (p *Plan) checkGuard(ctx context.Context) error {
 }
 
 // file returns p as it is saved, and how many writeOnly values that contains.
-func (p *Plan) file(m mask, inParts bool) (f planFile, secrets int) {
-	f = planFile{Format: planFormat, Store: p.Have.Store, Prefix: p.Have.Prefix, Revision: p.Have.Revision, InParts: inParts, Changes: []savedChange{}}
+func (p *Plan) file(m mask, flags *Flags) (f planFile, secrets int) {
+	f = planFile{
+		Format: flags.Strategy.format(), Store: p.Have.Store, Prefix: p.Have.Prefix, Revision: p.Have.Revision,
+		InParts: flags.InParts, Strategy: flags.Strategy, Changes: []savedChange{},
+	}
 	for _, c := range p.Changes {
 		saved := savedChange{Key: c.Key, Kind: c.Kind, WriteOnly: m[c.Key]}
 		if c.Kind != tree.Add {
@@ -203,14 +221,14 @@ func parsePlan(name string, text []byte) (*Saved, error) {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.DisallowUnknownFields()
 	err := decoder.Decode(&f)
-	if f.Format > planFormat {
+	if f.Format > strategyFormat {
 		return nil, fmt.Errorf("%s is a plan of a newer fencekv\nApply it with the build that saved it. Nothing was changed", name)
 	}
 	if errors.Is(err, errLongPlan) {
 		return nil, fmt.Errorf("the plan in %s %w\nSplit the change. Nothing was changed", name, err)
 	}
 	if err != nil || len(bytes.TrimSpace(text[decoder.InputOffset():])) > 0 || f.Sum != f.checksum() ||
-		trees.ParsePrefix(f.Prefix) != nil {
+		trees.ParsePrefix(f.Prefix) != nil || f.Format != f.Strategy.format() {
 		return nil, fmt.Errorf("the plan in %s is damaged, or was edited\nMake a new one with fencekv diff --out PLAN. Nothing was changed", name)
 	}
 	return &Saved{name: name, file: f}, nil

@@ -5,6 +5,8 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -27,12 +29,16 @@ func (f planFile) checksum() string {
 	for _, note := range f.Notes {
 		notes = append(notes, sumText(note))
 	}
-	var o sumObject
+	var strategy, o sumObject
+	for _, name := range slices.Sorted(maps.Keys(f.Strategy)) {
+		strategy.add(name, sumText(f.Strategy[name]))
+	}
 	o.add("fencekvPlan", strconv.Itoa(f.Format))
 	o.add("store", sumText(f.Store))
 	o.add("prefix", sumText(f.Prefix))
 	o.add("revision", strconv.FormatUint(f.Revision, 10))
 	o.addIf(f.InParts, "inParts", "true")
+	o.addIf(f.Strategy != nil, "strategy", strategy.String())
 	o.add("changes", "["+strings.Join(changes, ",")+"]")
 	o.addIf(notes != nil, "notes", "["+strings.Join(notes, ",")+"]")
 	o.add("sha256", `""`)

@@ -79,21 +79,25 @@ func (p *Plan) show(a *cli.App, m mask, f *Flags) error {
 	}
 	cli.NoteLines(a, p.Want.Notes) // last, so that a long plan doesn't hide them
 	p.NoteOverwritten(a)
-	if !f.Prune && f.hasNotes(a) {
-		p.noteUnpruned(a)
+	if !f.Prune && f.HasNotes(a) {
+		p.noteUnpruned(a, f)
 	}
 	return err
 }
 
-// hasNotes reports whether stderr may have notes. With -o json, only a review has them. Other runs may end with
+// HasNotes reports whether stderr may have notes. With -o json, only a review has them. Other runs may end with
 // a refusal, which must be all that they print there.
-func (f *Flags) hasNotes(a *cli.App) bool { return f.Dry || a.Flags.Output != cli.AsJSON }
+func (f *Flags) HasNotes(a *cli.App) bool { return f.Dry || a.Flags.Output != cli.AsJSON }
 
 // noteUnpruned counts the keys that stay although the source lacks them.
-func (p *Plan) noteUnpruned(a *cli.App) {
+func (p *Plan) noteUnpruned(a *cli.App, f *Flags) {
+	remedy := "use apply --prune"
+	if f.Target != "" {
+		remedy = "set prune: true"
+	}
 	if keys := p.source.Unpruned(p.Have, p.Changes); len(keys) > 0 {
-		cli.Notef(a, "note: the store has %s that the source lacks, such as %s. To delete such keys, use apply --prune\n",
-			term.CountOf(len(keys), "key"), textfile.Quote(p.Have.Prefix+keys[0]))
+		cli.Notef(a, "note: the store has %s that the source lacks, such as %s. To delete such keys, %s\n",
+			term.CountOf(len(keys), "key"), textfile.Quote(p.Have.Prefix+keys[0]), remedy)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
@@ -43,41 +44,55 @@ type Flags struct {
 	timeout   time.Duration
 	consumers int  // at least
 	insists   bool // --min-consumers was given
+
+	flags  *pflag.FlagSet
+	target string // as advice calls it; empty if there are only flags
 }
 
-// Define adds the flags to cmd.
+// DefineCheck adds --check to cmd.
+func (r *Flags) DefineCheck(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVar(&r.check, "check", "", "with --rollout, a `command` that must succeed once all are healthy, and every 5s of --bake")
+	cli.Protects(flags, "check", "no command checks the rollout")
+}
+
+// Define adds the StrategyFlags to cmd.
 func (r *Flags) Define(cmd *cobra.Command) {
 	flags := cmd.Flags()
+	r.flags = flags
 	flags.BoolVar(&r.On, "rollout", false, "wait until all consumers work with the change, and undo it if one does not")
 	flags.StringSliceVar(&r.stages, "stages", nil, "with --rollout, admit consumers in stages of these `sizes`, such as each,25% or 1,10, and then all")
 	flags.BoolVar(&r.repeats, "repeat-trial", false, "with --rollout, let a successor try the change if a consumer ends without reporting a failure")
 	flags.DurationVar(&r.bake, "bake", 0, "with --rollout, keep watching for this time after all are healthy")
-	flags.StringVar(&r.check, "check", "", "with --rollout, a `command` that must succeed once all are healthy, and every 5s of --bake")
-	cli.Protects(flags, "check", "no command checks the rollout")
 	flags.DurationVar(&r.timeout, "rollout-timeout", 10*time.Minute, "undo the change if no further consumer becomes healthy for this time")
 	flags.IntVar(&r.consumers, "min-consumers", 1, "with --rollout, the `number` of consumers that must report")
 }
 
-// Complete checks the flags after they are parsed.
+// Complete checks the flags after they are parsed, and after Adopt.
 func (r *Flags) Complete(cmd *cobra.Command) error {
-	r.insists = cmd.Flags().Changed("min-consumers")
+	r.insists = r.insists || r.flags.Changed("min-consumers")
 	switch {
-	case !r.On && cmd.Flags().Changed("stages"):
+	case !r.On && r.HasTarget() && r.flags.Changed("rollout"): // --rollout=false drops all other settings
+		return r.CheckValues()
+	case !r.On && r.flags.Changed("stages"):
 		return errors.New("--stages does not work without --rollout\nAdd --rollout")
-	case !r.On && cmd.Flags().Changed("repeat-trial"):
+	case !r.On && r.flags.Changed("repeat-trial"):
 		return errors.New("--repeat-trial does not work without --rollout\nAdd --rollout")
 	case !r.On:
 		return cli.RefuseFlags(cmd, "an apply without --rollout", "bake", "check", "rollout-timeout", "min-consumers")
-	case r.bake < 0 || r.consumers < 0 || r.timeout <= 0:
-		return errors.New("--bake and --min-consumers must not be negative, and --rollout-timeout must be above 0")
 	case r.check != "":
-		return cmp.Or(r.checkStages(cmd), proc.Supported())
+		return cmp.Or(r.CheckValues(), proc.Supported())
 	}
-	return r.checkStages(cmd)
+	return r.CheckValues()
 }
 
-func (r *Flags) checkStages(cmd *cobra.Command) error {
-	if cmd.Flag("stages").Changed && (len(r.stages) == 0 || len(r.stages) > rollouts.MaxStages) {
+// CheckValues returns an error if a flag has a value that no rollout can have.
+func (r *Flags) CheckValues() error {
+	if r.bake < 0 || r.consumers < 0 || r.timeout <= 0 {
+		return errors.New("--bake and --min-consumers must not be negative, and --rollout-timeout must be above 0")
+	}
+	isBlank := r.flags.Changed("stages") && len(r.stages) == 0 && !r.HasTarget() // that turns off those of a target
+	if isBlank || len(r.stages) > rollouts.MaxStages {
 		return fmt.Errorf("--stages needs 1 to %d sizes, such as 1,25%%", rollouts.MaxStages)
 	}
 	largest := map[bool]int64{} // of shares, and of numbers

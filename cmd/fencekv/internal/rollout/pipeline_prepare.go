@@ -1,9 +1,12 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/fencekv/fencekv/client"
@@ -16,6 +19,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
 	"github.com/fencekv/fencekv/internal/text/document"
+	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
 // recordSize is more than the key and the value of a record need in a transaction.
@@ -84,7 +88,8 @@ func (r *Flags) checkConsumers(s *wire.RolloutStatus) error {
 	return fmt.Errorf("%s has %s, and --min-consumers is %d. Nothing was changed\n"+
 		"To report, consumers need --watch, the rights read,rollout on %[1]s, and a cluster whose upgrade is finalized\n"+
 		"Consumers that are down don't report either. %[4]s",
-		s.Prefix, term.CountOf(n, "consumer"), r.consumers, rollouts.AdvicePlainApply)
+		s.Prefix, term.CountOf(n, "consumer"), r.consumers,
+		r.advisePlainApply()+r.adviseLine("If your programs only read the keys, and never report", "rollout: false"))
 }
 
 // checkUndo returns an error unless the change and its undo each fit into one transaction, and the
@@ -102,7 +107,7 @@ func (p *pipeline) checkUndo(ctx context.Context, plan *plans.Plan) error {
 			puts = append(puts, p.restoreOp(c.Key, client.Condition{}))
 		}
 	}
-	const advice = "Leave out --rollout, or split the change. Nothing was changed"
+	advice := cmp.Or(term.Mark(p.HasTarget(), "Pass --rollout=false"), "Leave out --rollout") + ", or split the change. Nothing was changed"
 	if len(p.changes) >= fsm.MaxTxnOps || max(forward, back) > fsm.MaxTxnBytes {
 		return fmt.Errorf("--rollout needs a change that can be made and undone in one transaction, but this one is too large\n%s", advice)
 	}
@@ -130,4 +135,79 @@ func (p *pipeline) checkSpace(ctx context.Context, plan *plans.Plan) error {
 		err = fmt.Errorf("--rollout would have no space to undo this change: %s\nNothing was changed", refusals[0].Detail)
 	}
 	return err
+}
+
+// prepareTrials adds --repeat-trial to the record. It returns an error if the cluster would ignore that.
+func (p *pipeline) prepareTrials(ctx context.Context) error {
+	if !p.repeats {
+		return nil
+	}
+	s, err := trees.ReadRollout(ctx, p.client, p.prefix, 1, withStages)
+	advice := p.adviseLine("To roll out without it", "repeat-trial: false")
+	refusal, isRefused := errors.AsType[*client.Problem](err)
+	switch {
+	case isRefused && refusal.Field == "stages", err == nil && (s.Stages == nil || s.Stages.Trials == nil):
+		return errors.New("--repeat-trial needs a cluster whose upgrade to 0.7.0 is finalized\nNothing was changed" + advice)
+	case err != nil:
+		return err
+	case s.Stages.Trials.Obstacle != "":
+		return fmt.Errorf("--repeat-trial can't work: %s\nNothing was changed%s", term.Printable(s.Stages.Trials.Obstacle), advice)
+	}
+	p.record.RepeatTrial = true
+	return nil
+}
+
+// prepareStages gives the record its stages. It returns an error if they could not hold consumers back, or if
+// this rollout would release those of another one. The pipeline has its lock, so no other one can begin.
+func (p *pipeline) prepareStages(ctx context.Context, s *wire.RolloutStatus) error {
+	continues := len(p.changes) == 0 && s.State == wire.RolloutStuck && s.Rollout.Stage != nil
+	switch {
+	case continues && (s.HeldBy == "" || len(p.stages) > 0):
+		return p.continueStages(ctx)
+	case s.HeldBy != "":
+		err := fmt.Errorf("the rollout of %s has stages left, so some consumers don't have its change. Nothing was changed\n"+
+			"End it first. To see how: %s", s.HeldBy, trees.StatusCommand(s.HeldBy))
+		if err := p.refuseForNow(err); err != nil {
+			return err
+		}
+	}
+	if len(p.changes) == 0 || len(p.stages) == 0 {
+		return nil
+	}
+	now, err := trees.ReadRollout(ctx, p.client, p.prefix, 1, withStages)
+	obstacle := ""
+	if refusal, ok := errors.AsType[*client.Problem](err); ok && refusal.Field == "stages" {
+		obstacle = "the cluster runs a fencekv before 0.5.0"
+	} else if err != nil {
+		return err
+	} else {
+		obstacle = now.Stages.Obstacle
+	}
+	if obstacle == "" && now.Stages.Services == nil && slices.Contains(p.stages, wire.StageEach) {
+		obstacle = "the size each needs a cluster whose upgrade to 0.6.0 is finalized"
+	}
+	withoutStages := p.adviseLine("To give all consumers each change at once", "stages: []")
+	if obstacle != "" {
+		obstacle = strings.Replace(obstacle, rollouts.AdvicePlainApply, p.advisePlainApply(), 1)
+		err := fmt.Errorf("--stages can't hold the change back: %s\nNothing was changed%s", term.Printable(obstacle), withoutStages)
+		if err := p.refuseForNow(err); err != nil || now.Stages == nil {
+			return err
+		}
+	}
+	var deleted []string
+	for _, c := range p.changes {
+		if c.Kind == tree.Delete {
+			deleted = append(deleted, c.Key)
+		}
+	}
+	if len(deleted) > 0 && !now.Stages.Retained {
+		return fmt.Errorf("--stages can't hold the change back: it deletes %s, and the store may forget deleted keys while consumers need them\n"+
+			"Nothing was changed. To keep them, an administrator can run: %s%s",
+			term.CountOf(len(deleted), "key"), shell.Command("fencekv policy set %s --retention 30d", p.prefix), withoutStages)
+	}
+	if p.bake == 0 && p.check == "" {
+		cli.Notef(p.app, "warning: without --bake or --check, a stage ends as soon as its consumers are healthy, so a later crash can reach all\n")
+	}
+	p.record.Stages = &rollouts.Stages{Stage: wire.Stage{Sizes: p.stages, Number: 1}, Deleted: deleted}
+	return nil
 }

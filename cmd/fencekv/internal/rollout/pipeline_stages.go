@@ -11,66 +11,12 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/client"
-	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
-	"github.com/fencekv/fencekv/internal/text/shell"
 )
-
-// prepareStages gives the record its stages. It returns an error if they could not hold consumers back, or if
-// this rollout would release those of another one. The pipeline has its lock, so no other one can begin.
-func (p *pipeline) prepareStages(ctx context.Context, s *wire.RolloutStatus) error {
-	continues := len(p.changes) == 0 && s.State == wire.RolloutStuck && s.Rollout.Stage != nil
-	switch {
-	case continues && (s.HeldBy == "" || len(p.stages) > 0):
-		return p.continueStages(ctx)
-	case s.HeldBy != "":
-		err := fmt.Errorf("the rollout of %s has stages left, so some consumers don't have its change. Nothing was changed\n"+
-			"End it first. To see how: %s", s.HeldBy, trees.StatusCommand(s.HeldBy))
-		if err := p.refuseForNow(err); err != nil {
-			return err
-		}
-	}
-	if len(p.changes) == 0 || len(p.stages) == 0 {
-		return nil
-	}
-	now, err := trees.ReadRollout(ctx, p.client, p.prefix, 1, withStages)
-	obstacle := ""
-	if refusal, ok := errors.AsType[*client.Problem](err); ok && refusal.Field == "stages" {
-		obstacle = "the cluster runs a fencekv before 0.5.0"
-	} else if err != nil {
-		return err
-	} else {
-		obstacle = now.Stages.Obstacle
-	}
-	if obstacle == "" && now.Stages.Services == nil && slices.Contains(p.stages, wire.StageEach) {
-		obstacle = "the size each needs a cluster whose upgrade to 0.6.0 is finalized"
-	}
-	if obstacle != "" {
-		err := fmt.Errorf("--stages can't hold the change back: %s\nNothing was changed", term.Printable(obstacle))
-		if err := p.refuseForNow(err); err != nil || now.Stages == nil {
-			return err
-		}
-	}
-	var deleted []string
-	for _, c := range p.changes {
-		if c.Kind == tree.Delete {
-			deleted = append(deleted, c.Key)
-		}
-	}
-	if len(deleted) > 0 && !now.Stages.Retained {
-		return fmt.Errorf("--stages can't hold the change back: it deletes %s, and the store may forget deleted keys while consumers need them\n"+
-			"Nothing was changed. To keep them, an administrator can run: %s", term.CountOf(len(deleted), "key"), shell.Command("fencekv policy set %s --retention 30d", p.prefix))
-	}
-	if p.bake == 0 && p.check == "" {
-		cli.Notef(p.app, "warning: without --bake or --check, a stage ends as soon as its consumers are healthy, so a later crash can reach all\n")
-	}
-	p.record.Stages = &rollouts.Stages{Stage: wire.Stage{Sizes: p.stages, Number: 1}, Deleted: deleted}
-	return nil
-}
 
 // continueStages takes over the stages of a pipeline that has died. The same consumers stay admitted.
 func (p *pipeline) continueStages(ctx context.Context) error {

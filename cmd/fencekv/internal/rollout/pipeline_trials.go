@@ -1,36 +1,15 @@
 package rollout
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
-
-// prepareTrials adds --repeat-trial to the record. It returns an error if the cluster would ignore that.
-func (p *pipeline) prepareTrials(ctx context.Context) error {
-	if !p.repeats {
-		return nil
-	}
-	s, err := trees.ReadRollout(ctx, p.client, p.prefix, 1, withStages)
-	refusal, isRefused := errors.AsType[*client.Problem](err)
-	switch {
-	case isRefused && refusal.Field == "stages", err == nil && (s.Stages == nil || s.Stages.Trials == nil):
-		return errors.New("--repeat-trial needs a cluster whose upgrade to 0.7.0 is finalized\nNothing was changed")
-	case err != nil:
-		return err
-	case s.Stages.Trials.Obstacle != "":
-		return fmt.Errorf("--repeat-trial can't work: %s\nNothing was changed", term.Printable(s.Stages.Trials.Obstacle))
-	}
-	p.record.RepeatTrial = true
-	return nil
-}
 
 // arePlacesFilled reports whether each consumer that has ended has a successor. It notes when the bake must begin again.
 func (p *pipeline) arePlacesFilled(s *wire.RolloutStatus) bool {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/flagfile"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/certs"
@@ -111,9 +112,9 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.StringVar(&c.auditLog, "audit-log", "", "`file` for changes by administrators and refused callers, as JSON lines; - for stdout, none if empty")
 	f.Func("audit-reads", "`prefix` of the keys whose reads and writes go into --audit-log, or / for all; repeat it, or separate several by commas", c.addAuditReads)
 	f.StringVar(&c.pprof, "pprof", "", "loopback `address` to serve Go profiles on; none if empty")
-	annotate(f, takesList, "allow-hosts", "trusted-proxies", "backup-recipient", "audit-reads")
-	annotate(f, needsEntry, "backup-recipient") // or a mistake in a template would turn encryption off
-	annotate(f, takesMapping, "peers")
+	flagfile.Annotate(f, flagfile.TakesList, "allow-hosts", "trusted-proxies", "backup-recipient", "audit-reads")
+	flagfile.Annotate(f, flagfile.NeedsEntry, "backup-recipient") // or a mistake in a template would turn encryption off
+	flagfile.Annotate(f, flagfile.TakesMapping, "peers")
 	declareProtections(f)
 }
 

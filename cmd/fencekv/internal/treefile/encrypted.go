@@ -81,15 +81,21 @@ func (w Tree) WarnOfEncrypted(a *cli.App, args []string, f *Flags) (lines []stri
 	for _, e := range w.encrypted[:min(len(w.encrypted), shownEncrypted)] {
 		into, format, isParsed := e.plainFormat()
 		// Only one file can come from standard input. An override there must be YAML or JSON.
-		isAlone, override := len(w.encrypted) == 1 && isParsed && !e.inDir, slices.Index(f.overrides, e.Path)
-		inputIsFree := e.Path == "-" || w.name != textfile.Stdin && !slices.Contains(f.overrides, "-")
+		isAlone, override := len(w.encrypted) == 1 && isParsed && !e.inDir, slices.Index(f.Overrides, e.Path)
+		inputIsFree := e.Path == "-" || w.name != textfile.Stdin && !slices.Contains(f.Overrides, "-")
 		run := term.Mark(e.inDir || override >= 0, "leave it out here and ") + "run"
 		advice, command := "To use its values, run", ""
 		switch {
+		case f.Target != "" && isParsed: // a command without the target would also be without its rollout
+			advice = `To use its values, write "-" in its place in the target` + term.Mark(format != "", " with format: "+string(format)) + ", and run"
+			if e.inDir {
+				advice = `To use its values, move it out of the directory, add "-" to the target's override, and run`
+			}
+			command = a.Flags.Repeat([]string{f.Target}, nil)
 		case isAlone && inputIsFree && override < 0:
 			command = a.Flags.Repeat([]string{"-", prefix}, map[string][]string{"format": strings.Fields(string(format))})
 		case isAlone && inputIsFree && format == "":
-			overrides := slices.Replace(slices.Clone(f.overrides), override, override+1, "-")
+			overrides := slices.Replace(slices.Clone(f.Overrides), override, override+1, "-")
 			command = a.Flags.Repeat(args, map[string][]string{"override": overrides})
 		case isParsed:
 			advice = "To store its values at once, without your other files and flags, " + run

@@ -19,17 +19,17 @@ import (
 
 // Merge returns w with the files of --override on top, and without the keys of --exclude.
 func (w Tree) Merge(ctx context.Context, a *cli.App, prefix string, f *Flags) (Tree, error) {
-	if f.expandOverrides && !slices.ContainsFunc(f.overrides, isEnvFile) {
+	if f.expandOverrides && !slices.ContainsFunc(f.Overrides, isEnvFile) {
 		return w, errors.New("--expand-overrides needs --override with a .env file\nOther formats have no variables. For the first file, use --expand")
 	}
-	if len(f.overrides)+len(f.exclude) == 0 {
+	if len(f.Overrides)+len(f.exclude) == 0 {
 		return w, nil
 	}
 	if err := w.checkExclude(prefix, f.exclude); err != nil {
 		return w, err
 	}
 	layers := []Tree{w}
-	for _, path := range f.overrides {
+	for _, path := range f.Overrides {
 		if path == "" {
 			return w, errors.New("--override is empty\nName a file, or leave the flag out")
 		}
@@ -67,7 +67,7 @@ func (f *Flags) expandFlag() string { return "--expand" + term.Mark(f.isOverride
 
 // adviseOnOverrides returns a line for the refusal of an --expand that may be meant for the overrides.
 func (f *Flags) adviseOnOverrides() string {
-	return term.Mark(len(f.overrides) > 0 && !f.isOverride, "\nFor the files of --override, use --expand-overrides")
+	return term.Mark(len(f.Overrides) > 0 && !f.isOverride, "\nFor the files of --override, use --expand-overrides")
 }
 
 // checkExclude refuses the patterns that can't be meant so, because the keys that they should protect would change.

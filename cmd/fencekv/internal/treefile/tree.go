@@ -62,9 +62,10 @@ type Flags struct {
 	recordKinds bool
 	InParts     bool
 	FromPrefix  []string // a list only to notice a second one
-	overrides   []string
+	Overrides   []string
 	exclude     []string
 
+	Target          string // the file that has set these flags, if any
 	expandOverrides bool
 	isOverride      bool // these are the flags for a file of --override
 }
@@ -85,7 +86,7 @@ func (f *Flags) Define(cmd *cobra.Command) {
 	f.DefineFormat(cmd)
 	cmd.Flags().StringVar(&f.from, "from", "", "take the keys under this `prefix` from an export, and put them under PREFIX/")
 	cmd.Flags().StringArrayVar(&f.FromPrefix, "from-prefix", nil, "take the keys from `OTHER/` or OTHER/@REVISION in the store, instead of FILE")
-	cmd.Flags().StringArrayVar(&f.overrides, "override", nil, "merge the keys of this `file` on top; repeatable, and later ones win")
+	cmd.Flags().StringArrayVar(&f.Overrides, "override", nil, "merge the keys of this `file` on top; repeatable, and later ones win")
 	cmd.Flags().BoolVar(&f.expandOverrides, "expand-overrides", false, "like --expand, for each --override that is a .env file")
 	cmd.Flags().StringArrayVar(&f.exclude, "exclude", nil, "neither write nor delete the keys that match `PATTERN`; repeatable")
 	cmd.Flags().BoolVar(&f.recordKinds, "record-kinds", false, "store the types and names of the file, even for unchanged values or an export without --typed")
@@ -119,7 +120,8 @@ func load(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 		return t, errors.New("--from needs an export of Consul or etcd\nCheck the file, or leave the flag out. Nothing was changed")
 	}
 	t.checkKeys(prefix)
-	return t, nil
+	err = t.checkTargets(f)
+	return t, err
 }
 
 // checkKeys turns the keys that no store would accept under prefix into mistakes.

@@ -1,0 +1,107 @@
+package config
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/rollout"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/targets"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/internal/text/shell"
+)
+
+const targetHelp = `TARGET is a YAML file that names the files, their prefix, and how changes are
+rolled out. By default, it deletes the keys that the files lack, and rolls out
+in stages with a bake of one minute. See docs/configure/targets.md.`
+
+// input is what diff and apply make a plan from: a source, a target that names one, or a saved plan.
+type input struct {
+	source source
+	target *targets.Target
+	saved  *plans.Saved
+
+	mistake error // in the target
+}
+
+// checkArgs reads the argument if it is a target. That comes before the question of a production context, which
+// apply then asks together with its own.
+func (in *input) checkArgs(cmd *cobra.Command, args []string) (err error) {
+	if err := cobra.RangeArgs(1, 2)(cmd, args); err != nil || hasSource(cmd, args) {
+		return err
+	}
+	if in.target, in.mistake = targets.Load(args[0]); in.isTarget() {
+		cli.DeclareOwnQuestion(cmd)
+	}
+	return nil
+}
+
+func (in *input) isTarget() bool { return in.target != nil || in.mistake != nil }
+
+// open reads the arguments, and completes the flags with what a target or a saved plan declares.
+func (in *input) open(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rollout.Flags) (err error) {
+	var overruled []string
+	switch {
+	case in.mistake != nil:
+		return in.mistake
+	case in.target != nil:
+		in.source = source{name: in.target.Source, prefix: in.target.Prefix}
+		err = in.target.Fill(cmd, f, r)
+	case hasSource(cmd, args):
+		in.source, err = parseSource(cmd, args, f)
+	default:
+		in.saved, err = loadSaved(a, cmd, args[0])
+		if err == nil && in.saved.Strategy() != nil {
+			overruled, err = r.Adopt(in.saved.Strategy(), "the target, and make a new plan")
+		}
+	}
+	if err := cmp.Or(err, r.Complete(cmd)); err != nil || !r.HasTarget() {
+		return err
+	}
+	if f.HasNotes(a) {
+		cli.Notef(a, "prefix    %s\ncluster   %s\nstrategy  %s\n\n", term.Printable(in.prefix()), a.Flags.DescribeCluster(), r.Describe())
+	}
+	if len(overruled) > 0 {
+		cli.Notef(a, "warning: the plan was reviewed with another strategy. The command line overrules it with --%s\n", strings.Join(overruled, ", --"))
+	}
+	return nil
+}
+
+func (in *input) prefix() string {
+	if in.saved != nil {
+		return in.saved.Prefix()
+	}
+	return in.source.prefix
+}
+
+// review returns the plan, or what remains to do of a saved one.
+func (in *input) review(ctx context.Context, a *cli.App, c *cli.Caller, f *plans.Flags) (*plans.Plan, error) {
+	if in.saved == nil {
+		return in.source.review(ctx, a, c, f)
+	}
+	ctx, hide := trees.ShowKeysRead(ctx, a, "checking the plan for "+in.prefix())
+	defer hide()
+	return in.saved.Review(ctx, c, f)
+}
+
+// loadSaved reads the only argument of diff or apply, which must be a saved plan.
+func loadSaved(a *cli.App, cmd *cobra.Command, path string) (*plans.Saved, error) {
+	saved, err := plans.LoadSaved(cmd.Context(), a, path)
+	isNoPlan := errors.Is(err, plans.ErrNoPlan)
+	if from := cmd.Flag("from"); from.Changed && storedTree.MatchString(path) && (isNoPlan || errors.Is(err, fs.ErrNotExist)) {
+		return nil, fmt.Errorf("--from needs a file with an export of Consul or etcd\nFor keys in the store, write --from-prefix %s", shell.Word(from.Value.String()))
+	}
+	if isNoPlan {
+		return nil, fmt.Errorf("%s needs the prefix, because %s is not a saved plan\n%s FILE PREFIX/\nA target needs no prefix. It is a file with the line fencekvTarget: 1",
+			cmd.Name(), cmp.Or(term.Mark(path == "-", "its input"), path), cmd.CommandPath())
+	}
+	return saved, cmp.Or(err, cli.RefuseFlags(cmd, "a saved plan", plans.MakingFlags...))
+}

@@ -1,0 +1,111 @@
+// Package targets reads target files. A target says which files go under which prefix, and how their changes are
+// rolled out. It only fills in the flags of diff and apply.
+//
+// Pull requests change targets, and CI reads them with its credentials. So a target is only data: it names no
+// cluster and no command, and can't reach a file outside its directory.
+package targets
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/rollout"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
+)
+
+// Target is a target file, with its defaults filled in. Its paths are those that this process can open.
+type Target struct {
+	Path     string
+	Prefix   string
+	Source   string // or - for standard input
+	Files    treefile.Flags
+	Prune    bool
+	Strategy plans.Strategy
+}
+
+// Load reads the target at path. It returns nil if that is anything else, and never reads from a pipe.
+func Load(path string) (*Target, error) {
+	if info, err := os.Stat(path); path == "-" || err != nil || !info.Mode().IsRegular() {
+		return nil, nil
+	}
+	data, err := textfile.ReadBytes(path, textfile.MaxSettings)
+	if err != nil || !treefile.IsTarget(data) { // the caller tries it as another kind of file, and reports the error
+		return nil, nil
+	}
+	text, err := textfile.Decode(path, data)
+	if err != nil {
+		return nil, err
+	}
+	r := newReader(path)
+	if err := r.read(text); err != nil {
+		return nil, err
+	}
+	if err := r.complete(); err != nil {
+		return nil, err
+	}
+	return &r.Target, nil
+}
+
+// ReadsStdin reports whether one of the target's files is standard input.
+func (t *Target) ReadsStdin() bool { return t.Source == "-" || slices.Contains(t.Files.Overrides, "-") }
+
+// Fill gives the flags of diff or apply the values of the target. Those of a rollout on the command line win.
+func (t *Target) Fill(cmd *cobra.Command, f *plans.Flags, r *rollout.Flags) error {
+	for _, name := range plans.MakingFlags {
+		if name != "in-parts" && cmd.Flags().Changed(name) {
+			return fmt.Errorf("--%s does not go with a target, because only the target says which keys are stored\nLeave it out, or edit %s", name, t.Path)
+		}
+	}
+	inParts := f.InParts
+	f.Flags, f.Prune = t.Files, t.Prune
+	if cmd.Flags().Changed("in-parts") {
+		f.InParts = inParts
+	}
+	_, err := r.Adopt(t.Strategy, t.Path)
+	f.Strategy = r.Strategy()
+	return err
+}
+
+// complete checks the keys together, and fills in the defaults.
+func (r *reader) complete() error {
+	for _, name := range []string{treefile.TargetMark, "prefix", "source"} {
+		if r.lines[name] == 0 {
+			return r.errorAt(name, errors.New("the key "+name+" is missing\nA target has at least three lines, such as:\n"+
+				"  fencekvTarget: 1\n  prefix: app/web/\n  source: web.yaml"))
+		}
+	}
+	r.Files, r.Strategy = r.planFlags.Flags, r.rolloutFlags.Strategy()
+	r.Files.Target = r.Path
+	r.Prune = r.planFlags.Prune || r.lines["prune"] == 0
+	if r.ReadsStdin() && r.lines["prune"] == 0 {
+		return r.errorAt("prune", errors.New("a target that reads standard input must say whether to delete the keys that the input lacks\n"+
+			"Add the line prune: true or prune: false"))
+	}
+	if err := r.resolvePaths(); err != nil {
+		return err
+	}
+	info, err := os.Stat(r.Source)
+	isDir := r.Source != "-" && err == nil && info.IsDir()
+	if isDir && r.lines["files"] == 0 {
+		return r.errorAt("source", errors.New("source is a directory, so say how to read it. Add one of these lines:\n"+
+			"  files: sections  # the keys of web.yaml go under web/\n"+
+			"  files: merged    # the keys of all files go side by side\n"+
+			"  files: values    # each file is the value of one key"))
+	}
+	misplaced, meant := []string{"files", "keep-newline"}, "directory"
+	if isDir {
+		misplaced, meant = []string{"format", "document", "from"}, "single file"
+	}
+	for _, name := range misplaced {
+		if r.lines[name] != 0 {
+			return r.errorAt(name, fmt.Errorf("%s is only for a source that is a %s\nRemove this line", name, meant))
+		}
+	}
+	return nil
+}

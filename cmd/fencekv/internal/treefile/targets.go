@@ -1,0 +1,42 @@
+package treefile
+
+import (
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+
+	"github.com/fencekv/fencekv/internal/text/textfile"
+)
+
+// TargetMark is the key that makes a file a target.
+const TargetMark = "fencekvTarget"
+
+// targetMark also matches the mark as people mistype it, so that they get an error about that.
+var targetMark = regexp.MustCompile(`(?im)^(?:\{(?:.*,)?)?[\s\p{Z}\p{Cf}]*["']?fencekv[-_ ]?target["']?[\s\p{Z}\p{Cf}]*:`)
+
+// IsTarget reports whether a file is meant as a target, even a wrong one.
+func IsTarget(data []byte) bool {
+	text, _ := textfile.DecodeValue(data)
+	return targetMark.Match(text)
+}
+
+// checkTargets refuses a target among the files of a target. Flags have always stored any YAML, so they only warn.
+func (t *Tree) checkTargets(f *Flags) error {
+	var files []string
+	for key, v := range t.Tree {
+		if path.Base(key) == TargetMark || f.Target != "" && IsTarget(v.Data) {
+			file, _ := splitPosition(v.Position)
+			files = append(files, file)
+		}
+	}
+	if files == nil {
+		return nil
+	}
+	file := textfile.Quote(slices.Min(files))
+	if f.Target != "" {
+		return fmt.Errorf("%s is a target, and would be stored as configuration\nKeep the files of source and override apart from targets, such as in config/. Nothing was changed", file)
+	}
+	t.Notes = append(t.Notes, file+": warning: is a target, but is read as configuration here. To use it as a target, give it without a prefix")
+	return nil
+}
