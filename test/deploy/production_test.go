@@ -53,6 +53,7 @@ func (p *production) followPage() {
 	p.admin.run(remote)
 	p.startBucket()
 	p.operate(p.step("access grant"))
+	p.operate(p.step("writeOnly"))
 	p.operate(p.step("--retention"))
 	public := regexp.MustCompile(`age1\w+`).FindString(p.operate(p.step("new-key")))
 	recipient := strings.Replace(p.step("backup-recipient"), "age1…", public, 1)

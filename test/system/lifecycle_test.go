@@ -29,6 +29,7 @@ func TestLifeCycle(t *testing.T) {
 	t.Parallel()
 	l := &life{t: t, Production: harness.StartProduction(t, harness.Steady, "--backup-interval=5s")}
 	l.goToProduction()
+	l.changeConfiguration()
 	token := l.takeLock()
 	l.write(token, "first")
 
@@ -96,6 +97,7 @@ func (l *life) call(n *harness.Node, method, path string, header harness.Header,
 func (l *life) goToProduction() {
 	l.operate("setup/install", "put greeting")
 	l.operate("setup/production", "access grant")
+	l.operate("setup/production", "writeOnly")
 	l.operate("setup/production", "--retention")
 	l.awaitHealthy()
 	for _, n := range l.Nodes {
@@ -103,6 +105,27 @@ func (l *life) goToProduction() {
 			l.t.Errorf("without a credential, %s says %s, %v", n.Name, a, err)
 		}
 	}
+}
+
+// changeConfiguration needs the grants and the schema of production.md: a plan hides passwords, the service
+// reports, and the person on call rolls a change back.
+func (l *life) changeConfiguration() {
+	plan := l.Operator.Run(`fencekv put secrets/billing/password hunter1 --timeout 1m
+echo 'password: hunter2' | fencekv apply - secrets/billing/ --timeout 1m 2>&1`)
+	if strings.Contains(plan, "hunter") || !strings.Contains(plan, "value hidden") {
+		l.t.Errorf("the plan doesn't hide the passwords:\n%s", plan)
+	}
+
+	l.Operator.Run(`for size in small huge; do echo "size: $size" | fencekv apply - app/billing/ --timeout 1m; done
+fencekv exec --prefix app/billing/ --prefix secrets/billing/ --watch --auth-token-file billing.secret -- sleep 600 >billing.log 2>&1 &
+echo $! >billing.pid`)
+	defer l.Operator.Try("kill $(cat billing.pid)")
+	for _, prefix := range []string{"app/billing/", "secrets/billing/"} {
+		l.awaitOutput("cat billing.log; fencekv rollout status "+prefix+" -o json", `"healthy":1`)
+	}
+
+	l.Operator.Run("fencekv rollback app/billing/ --yes --timeout 1m --auth-token-file alice.secret")
+	l.awaitOutput("fencekv get app/billing/size", "small")
 }
 
 // takeLock asks every node for the lock. Only the first may grant it.
