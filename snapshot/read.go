@@ -74,10 +74,6 @@ func Read(r io.Reader, limit int64) (*fsm.State, Info, error) {
 			builder.AddWaiter(record)
 		case *fsm.Member:
 			builder.AddMember(record)
-		case *fsm.Principal:
-			builder.AddPrincipal(record)
-		case *fsm.Credential:
-			builder.AddCredential(record)
 		case *fsm.Event:
 			builder.AddEvent(record)
 		case *fsm.Part:
@@ -88,18 +84,14 @@ func Read(r io.Reader, limit int64) (*fsm.State, Info, error) {
 			builder.AddLeaseKey(record)
 		case *fsm.SlotChoice:
 			builder.AddSlotChoice(record)
-		case *fsm.Issuer:
-			builder.AddIssuer(record)
-		case loginLimit:
-			builder.SetMaxTTL(record.issuer, record.maxTTLMs)
-		case signOn:
-			builder.SetSignOn(record.issuer, record.settings, record.groups)
 		case *fsm.Person:
 			builder.AddPerson(record)
 		case *fsm.Login:
 			builder.AddLogin(record)
 		case *fsm.Use:
 			builder.AddUse(record)
+		default:
+			addAccess(builder, record)
 		}
 	})
 	if err != nil {

@@ -62,13 +62,13 @@ give it rights on a prefix. Its secrets or certificates prove who it is.
   app/bill    only the key app/bill
   ''          the whole store
 
-On any prefix, there are the rights read, write, lock and admin. On '', there
-are also backup, restore, members, access and metrics. The right rollout on a
-tree lets its consumers report and take turns, and its writers apply --rollout.
-The right audit on '' reads what access reads, and changes nothing.
+You can grant read, write, lock, admin and rollout on any prefix. A service
+needs rollout to report whether a change works, and a pipeline needs it for
+apply --rollout. The rights backup, restore, members, metrics, access and audit
+exist only on ''.
 
-Most of these commands need the right access. On the machine of a node, you can
-use --data instead.`,
+Most of these commands need the access right. The audit right is enough for
+those that change nothing. On the machine of a node, --data needs neither.`,
 		Example: `  fencekv access grant bill app/bill/ read,write,lock
   fencekv access secret bill bill.secret`,
 		Args: cobra.NoArgs,

@@ -106,6 +106,6 @@ func (a *accessApp) makeSecretAt(ctx context.Context, path, principal string) er
 	if err != nil {
 		return err
 	}
-	cli.Notef(a.App, "%s has the secret %s, valid until %s\n", path, c.ID, term.ShownTime(c.Expires))
+	cli.Notef(a.App, "%s", wroteSecret(path, c.ID, ", valid until "+term.ShownTime(c.Expires)))
 	return nil
 }

@@ -59,9 +59,9 @@ func accessGrantCommand(a *accessApp) *cobra.Command {
 	return &cobra.Command{
 		Use:   "grant NAME PREFIX RIGHTS",
 		Short: "Give rights on a prefix to a principal, which may be new",
-		Long: `Give rights on a prefix to a principal, which may be new. It keeps the rights
-that it has. RIGHTS are separated by commas; "all" stands for all that there are
-on the prefix, except rollout. A principal that was revoked is enabled again.
+		Long: `Give rights on a prefix to a principal, and create it if it is new. It keeps the
+rights that it has. Separate RIGHTS with commas. "all" means every right for the
+prefix except rollout. A principal that was revoked is enabled again.
 
 A prefix that ends in a slash covers everything under it. Any other covers only
 the key or lock with that name.`,

@@ -72,14 +72,14 @@ func accessSecretCommand(a *accessApp) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "secret NAME [FILE]",
 		Short: "Make a new secret for a principal",
-		Long: `Make a new secret for a principal, and write it to FILE. Only you can read a new
-file. An existing one keeps its owner and mode, but if every user could read it,
-only its owner can from now on. Without FILE, print the secret. The store does
-not know it, so nobody can show it again.
+		Long: `Make a new secret for a principal, and write it to FILE. Without FILE, print it.
+The cluster stores only its hash, so it can't be shown again. Use it with
+--auth-token-file FILE, or in ` + cli.EnvAuthToken + `.
 
-Older secrets stay valid until you revoke them.
+Older secrets stay valid until they expire, or you revoke them by their ID.
 
-Use it with --auth-token-file FILE, or in ` + cli.EnvAuthToken + `.`,
+Only you can read a new file. An existing one keeps its owner and mode, but if
+every user could read it, only its owner can from now on.`,
 		Example:           "  fencekv access secret bill bill.secret --ttl 90d",
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: cli.ByPosition(cobra.NoFileCompletions, cli.CompleteFiles),
@@ -118,7 +118,7 @@ No node is asked. Start all nodes of the new cluster with:
 			if err := a.writeSecret(args[0], secret, func() error { return nil }); err != nil {
 				return err
 			}
-			return a.say(wire.Credential{ID: secret.ID}, fmt.Sprintf("%s has the secret %s\n", args[0], secret.ID))
+			return a.say(wire.Credential{ID: secret.ID}, a.describeSecretFile(args[0], secret.ID, ""))
 		},
 	}
 }
@@ -209,13 +209,29 @@ func (a *accessApp) deliver(file []string, c wire.Credential, secret wire.Secret
 		if err := a.writeSecret(file[0], secret, add); err != nil {
 			return err
 		}
-		return a.say(c, fmt.Sprintf("%s has the secret %s, valid until %s\n", file[0], c.ID, term.ShownTime(c.Expires)))
+		return a.say(c, a.describeSecretFile(file[0], c.ID, ", valid until "+term.ShownTime(c.Expires)))
 	}
 	if err := add(); err != nil {
 		return err
 	}
-	cli.Notef(a.App, "This is the secret %s, valid until %s. Nobody can show it again:\n", c.ID, term.ShownTime(c.Expires))
+	cli.Notef(a.App, "The new secret has the ID %s, and is valid until %s. It is shown only this once:\n", c.ID, term.ShownTime(c.Expires))
 	return a.say(newSecret{c, secret.Text}, secret.Text+"\n")
+}
+
+// describeSecretFile returns the line for standard output. The one that scripts read could pass for a leak in a
+// log, so it gets an explanation on stderr.
+func (a *accessApp) describeSecretFile(path, id, validity string) string {
+	if screen := a.ScreenOf(a.Stdout); screen.IsTerminal() {
+		return screen.Wrap(wroteSecret(path, id, validity))
+	}
+	if a.Flags.Output != cli.AsJSON {
+		cli.Notef(a.App, "%s is only the ID of the new secret, and is safe to show\n", id)
+	}
+	return fmt.Sprintf("%s has the secret %s%s\n", path, id, validity)
+}
+
+func wroteSecret(path, id, validity string) string {
+	return fmt.Sprintf("Wrote a new secret to %s%s. Its ID is %s\n", path, validity, id)
 }
 
 // writeSecret writes a secret to a file that not everybody can read. It calls add when the secret is on
@@ -245,7 +261,7 @@ func accessSwitchCommand(a *accessApp, on bool) *cobra.Command {
 		Long: `Switch access control on. From then on, requests without a credential are
 refused. Run it on the machine of a node.
 
-If nobody has a secret with the right access yet, it makes the principal admin
+If nobody has a secret with the access right yet, it makes the principal admin
 and writes its secret to FILE, by default DIR/` + server.AdminSecretFile + `. If DIR is
 encrypted, that needs a FILE elsewhere.`,
 		Example:           "  fencekv access enable --data /var/lib/fencekv",

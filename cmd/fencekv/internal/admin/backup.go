@@ -51,18 +51,20 @@ func infoOf(i backupdir.File) imageInfo {
 	}
 }
 
-func (i imageInfo) sheet() term.Sheet {
+// sheet describes the backup. On a terminal it also explains our terms.
+func (i imageInfo) sheet(on term.Screen) term.Sheet {
+	explain := func(text string) string { return term.Mark(on.IsTerminal(), " ("+text+")") }
 	return term.Sheet{Rows: [][]string{
 		{"file", i.describeFile() + ", checksum " + i.Checksum},
 		{"unpacked", fmt.Sprintf("%d bytes", i.Unpacked)},
 		{"cluster", i.ClusterID},
-		{"epoch", epochText(i.Epoch, i.Token)},
+		{"epoch", epochText(i.Epoch, i.Token) + explain("you need it only for --min-epoch")},
 		{"revision", fmt.Sprint(i.Revision)},
 		{"newest token", fmt.Sprint(i.Token)},
-		{"keys", fmt.Sprintf("%d, and %d tombstones", i.Keys, i.Tombstones)},
-		{"fences", fmt.Sprint(i.Fences)},
-		{"requests", fmt.Sprint(i.Requests)},
-		{"decisions", fmt.Sprint(i.Events)},
+		{"keys", fmt.Sprintf("%d, and %d tombstones", i.Keys, i.Tombstones) + explain("records of deleted keys")},
+		{"fences", fmt.Sprint(i.Fences) + explain("keys and locks whose highest fencing token is remembered")},
+		{"requests", fmt.Sprint(i.Requests) + explain("remembered so that a retry is not applied twice")},
+		{"decisions", fmt.Sprint(i.Events) + explain("the entries that fencekv decisions lists")},
 	}}
 }
 
@@ -88,13 +90,13 @@ func BackupCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup FILE|-",
 		Short: "Save the whole store to a file",
-		Long: `Save the whole store to a file: values and their history, fences, request
-records and evidence, all as of one revision. FILE must not exist. It appears
-once the backup is complete and verified. With - the backup goes to standard
-output. A backup that is too new for this build is saved without being verified.
+		Long: `Save the whole store to a file, as of one revision. That includes the history
+of keys, and the principals. FILE must not exist. It appears once the backup is
+complete and verified. With - the backup goes to standard output. If its format
+is too new for this build, it is saved without being verified.
 
-The backup contains every write acknowledged before. With --stale it contains
-what one node has, which works without a leader.
+The backup contains every write that was acknowledged before it began. With
+--stale it contains what one node has, which works without a leader.
 
 With --recipient, this command encrypts the backup as it arrives. Then it is a
 standard age file, and the private key of any recipient opens it. Otherwise the
@@ -133,7 +135,7 @@ func backup(ctx context.Context, d *download) error {
 	if !saved.Encrypted {
 		warnOfPlainBackup(ctx, a, c, path)
 	}
-	show := saved.sheet
+	show := func() term.Sheet { return saved.sheet(a.ScreenOf(a.Stdout)) }
 	if d.tooNew {
 		saved.Unverified, saved.Checksum = true, ""
 		show = func() term.Sheet {
@@ -165,7 +167,7 @@ good. If the backups come from several clusters, name one with --cluster.`,
 			if err != nil {
 				return err
 			}
-			return a.ShowAs(shown, shown.sheet)
+			return a.ShowAs(shown, func() term.Sheet { return shown.sheet(a.ScreenOf(a.Stdout)) })
 		},
 	}
 	choice.define(cmd)

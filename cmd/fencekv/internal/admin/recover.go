@@ -88,14 +88,15 @@ func recoverNode(a *cli.App, o cluster.RecoverOptions, sure bool) error {
 	if sure {
 		done.Cluster = r.Cluster
 	}
-	if err := a.ShowAs(done, done.sheet); err != nil || !sure || a.Flags.Output == cli.AsJSON {
+	view := func() term.Sheet { return done.sheet(a.ScreenOf(a.Stdout)) }
+	if err := a.ShowAs(done, view); err != nil || !sure || a.Flags.Output == cli.AsJSON {
 		return err
 	}
 	adviseAdoption(a, "Once the node is ready", r.Facts.ImageCluster)
 	return nil
 }
 
-func (r recovered) sheet() term.Sheet {
+func (r recovered) sheet(on term.Screen) term.Sheet {
 	now := "nothing: this is what --yes would do"
 	if r.Done {
 		now = "this node alone is cluster " + r.Cluster + "; start it, then others with --join"
@@ -113,7 +114,7 @@ func (r recovered) sheet() term.Sheet {
 		{"newest entry", fmt.Sprintf("%d, of term %d", r.Index, r.Term)},
 		{"lost", lost},
 	}}
-	for _, row := range restorationSheet(r.Restoration).Rows {
+	for _, row := range restorationSheet(on, r.Restoration).Rows {
 		if row[0] != "keys" { // recover does not change the keys
 			s.Rows = append(s.Rows, row)
 		}

@@ -8,7 +8,6 @@ import (
 	"io"
 	"math"
 	"os"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -28,30 +27,21 @@ func RestoreCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore FILE|DIR|-",
 		Short: "Replace the store's contents with a backup",
-		Long: `Replace the store's contents with a backup. The cluster may be running, or new
-after the old one was lost. Everything written after the backup is lost. All
-locks end, and all tokens issued before become stale.
-
-From a directory, it takes the newest good backup. If the backups there come
-from several clusters, name one with --cluster. With - it reads standard input,
-keeps it in memory, and needs --yes.
-
-An encrypted backup needs --encryption-key-file. This command decrypts it as it
-sends it, so the key stays on this machine. It warns if the cluster would then
-store the values unencrypted.
+		Long: `Replace the store's contents with a backup. Everything written after the backup
+is lost. All locks end, and writes with older fencing tokens are refused.
 
 The command shows what will change, and asks. Scripts must pass --yes.
-With --dry-run it changes nothing.
 
-New tokens are higher than all old ones, because they contain the time. If the
-clock of this cluster may be behind that of an earlier one, give the highest
-epoch you know with --min-epoch.
+The cluster keeps its principals and secrets. If it is new and replaces a lost
+one, pass --access, or your services are locked out. That also brings back
+secrets that were revoked after the backup, so revoke them again.
 
-Principals and secrets stay those of the cluster, so a revoked secret does not
-come back. If the cluster is new and replaces one that was lost, --access adds
-those of the backup. Revoke those that were revoked after the backup again.`,
+From a directory, it takes the newest undamaged backup. With - it reads standard
+input into memory, and needs --yes. An encrypted backup is decrypted on this
+machine, so its key is never sent.`,
 		Example: `  fencekv restore monday.backup --dry-run
   fencekv restore monday.backup
+  fencekv restore monday.backup --access  # into a new cluster
   fencekv restore /var/backups/fencekv --encryption-key-file offline.key`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -74,8 +64,8 @@ those of the backup. Revoke those that were revoked after the backup again.`,
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show what would change")
-	cmd.Flags().BoolVar(&access, "access", false, "also add the principals and secrets of the backup")
-	cmd.Flags().Uint64Var(&minEpoch, "min-epoch", 0, "start with a higher epoch than this `epoch`")
+	cmd.Flags().BoolVar(&access, "access", false, "also add the backup's principals, secrets and issuers, for a new cluster")
+	cmd.Flags().Uint64Var(&minEpoch, "min-epoch", 0, "if the cluster's clock may be behind: start tokens above this `epoch`, which status and verify show")
 	choice.define(cmd)
 	request.DefineRepeat(cmd)
 	return cmd
@@ -97,30 +87,95 @@ func restore(a *cli.App, cmd *cobra.Command, path string, from client.RestoreSou
 	if err != nil {
 		return err
 	}
-	if dryRun {
-		return cli.Ask(cli.Shown(cmd.Context(), "", "@"+path), a, func(ctx context.Context, c *cli.Caller) (*wire.Forecast, error) {
-			return upload(ctx, c, c.CheckRestore, from, options...)
-		}, func(plan *wire.Forecast) term.Sheet {
-			sheet := did("nothing: this is what a restore would do", plan.Restoration)
-			sheet.Rows = append(sheet.Rows, keyRows(plan.Keys, math.MaxInt)...)
-			return sheet
-		})
-	}
-	if err := confirmRestore(cli.Shown(cmd.Context(), "", "@"+path), a, from); err != nil {
+	c, err := a.Caller()
+	if err != nil {
 		return err
 	}
-	var replaced string
-	err = cli.Ask(cli.Shown(cmd.Context(), "", "@"+path), a, func(ctx context.Context, c *cli.Caller) (*wire.Restored, error) {
-		done, err := upload(ctx, c, c.Restore, from, options...)
-		if err == nil && a.Flags.Output != cli.AsJSON { // JSON is the last response, so no call may follow
-			replaced = otherCluster(ctx, c, done.Restoration)
-		}
-		return done, err
-	}, func(done *wire.Restored) term.Sheet { return did("restored", done.Restoration) })
-	if replaced != "" {
-		adviseAdoption(a, "If it replaces the cluster of the backup", replaced)
+	r := &restorer{app: a, caller: c, path: path, from: from}
+	if dryRun {
+		return r.preview(cmd.Context(), options)
+	}
+	if err := r.confirm(cmd.Context()); err != nil {
+		return err
+	}
+	return r.restore(cmd.Context(), options)
+}
+
+// restorer sends a verified backup to the cluster, and explains the effects.
+type restorer struct {
+	app    *cli.App
+	caller *cli.Caller
+	path   string // for --curl
+	from   client.RestoreSource
+}
+
+func (r *restorer) preview(ctx context.Context, options []client.WriteOption) error {
+	var plan *wire.Forecast
+	err := cli.Ask(cli.Shown(ctx, "", "@"+r.path), r.app, func(ctx context.Context, c *cli.Caller) (_ *wire.Forecast, err error) {
+		plan, err = upload(ctx, c, c.CheckRestore, r.from, options...)
+		return plan, err
+	}, func(plan *wire.Forecast) term.Sheet {
+		sheet := restoreSheet(r.app, "nothing: this is what a restore would do", plan.Restoration)
+		sheet.Rows = append(sheet.Rows, keyRows(plan.Keys, math.MaxInt)...)
+		return sheet
+	})
+	if err == nil {
+		r.explain(ctx, plan.Restoration, plan.Keys)
 	}
 	return err
+}
+
+// confirm says what a restore will change, and asks. With --yes it leaves out the counts, because they
+// cost a second upload.
+func (r *restorer) confirm(ctx context.Context) error {
+	const effect = "This replaces the store's contents. Everything written after the backup is lost.\n" +
+		"All locks end, and writes with older fencing tokens are refused.\n"
+	if r.app.Flags.Yes {
+		cli.Notef(r.app, effect)
+		return nil
+	}
+	plan, err := cli.Call(cli.Shown(ctx, "", "@"+r.path), r.caller, func(ctx context.Context) (*wire.Forecast, error) {
+		return upload(ctx, r.caller, r.caller.CheckRestore, r.from)
+	})
+	if err != nil {
+		return err
+	}
+	cli.Notef(r.app, effect)
+	if n := plan.Restoration; n != nil {
+		cli.Notef(r.app, "Keys: %d to add, %d to change, %d to remove. Locks held: %d.\n", n.Added, n.Changed, n.Removed, n.Locks)
+	}
+	for _, row := range keyRows(plan.Keys, namesInQuestion) {
+		cli.Notef(r.app, "  %-6s %s\n", row[0], row[1])
+	}
+	r.explain(ctx, plan.Restoration, plan.Keys)
+	return cli.Confirm(ctx, r.app, "", "Restore the backup?")
+}
+
+func (r *restorer) restore(ctx context.Context, options []client.WriteOption) error {
+	var done *wire.Restored
+	err := cli.Ask(cli.Shown(ctx, "", "@"+r.path), r.app, func(ctx context.Context, c *cli.Caller) (_ *wire.Restored, err error) {
+		done, err = upload(ctx, c, c.Restore, r.from, options...)
+		return done, err
+	}, func(done *wire.Restored) term.Sheet { return restoreSheet(r.app, "restored", done.Restoration) })
+	if err != nil {
+		return err
+	}
+	if origin := r.explain(ctx, done.Restoration, nil); origin != "" && r.app.Flags.Output != cli.AsJSON {
+		adviseAdoption(r.app, "If this cluster replaces the backup's", origin)
+	}
+	return nil
+}
+
+// explain says on stderr what the counts don't show. It returns the result of otherCluster.
+func (r *restorer) explain(ctx context.Context, counts *wire.Restoration, keys *wire.ForecastKeys) (origin string) {
+	if r.app.Flags.Output != cli.AsJSON {
+		cli.NoteLines(r.app, expiringNote(counts, keys))
+	}
+	origin = otherCluster(ctx, r.caller, counts)
+	if origin != "" || r.from.Access { // otherwise whoever has lost access was removed on purpose
+		cli.NoteLines(r.app, accessWarnings(ctx, r.app, r.caller, r.from))
+	}
+	return origin
 }
 
 // otherCluster returns the ID of the cluster that made a backup, unless that is known to be this one.
@@ -148,57 +203,6 @@ func upload[T any](
 		}
 	}
 	return send(ctx, from, options...)
-}
-
-// confirmRestore says what a restore will change, and asks. With --yes it leaves out the counts, because they
-// cost a second upload.
-func confirmRestore(ctx context.Context, a *cli.App, from client.RestoreSource) error {
-	effect := "This replaces the store's contents. Everything written after the backup is lost.\nAll locks end, and all tokens become stale."
-	if !a.Flags.Yes {
-		c, err := a.Caller()
-		if err != nil {
-			return err
-		}
-		plan, err := cli.Call(ctx, c, func(ctx context.Context) (*wire.Forecast, error) { return upload(ctx, c, c.CheckRestore, from) })
-		if err != nil {
-			return err
-		}
-		if r := plan.Restoration; r != nil {
-			effect += fmt.Sprintf("\nKeys: %d to add, %d to change, %d to remove. Locks held: %d.", r.Added, r.Changed, r.Removed, r.Locks)
-		}
-		for _, row := range keyRows(plan.Keys, keysInQuestion) {
-			effect += fmt.Sprintf("\n  %-6s %s", row[0], row[1])
-		}
-	}
-	return cli.Confirm(ctx, a, effect, "Restore the backup?")
-}
-
-// keysInQuestion is how many keys of each kind fit on the screen with the question.
-const keysInQuestion = 10
-
-// keyRows names at most so many keys of each kind, and counts the others. keys may be nil.
-func keyRows(keys *wire.ForecastKeys, most int) (rows [][]string) {
-	if keys == nil {
-		return nil
-	}
-	more := int(keys.More)
-	add := func(action string, names []string) {
-		shown := min(len(names), most)
-		for _, name := range names[:shown] {
-			rows = append(rows, []string{action, term.Printable(name)})
-		}
-		more += len(names) - shown
-	}
-	add("change", keys.Changed)
-	add("remove", keys.Removed)
-	add("add", keys.Added)
-	if more > 0 {
-		rows = append(rows, []string{"more", term.CountOf(more, "key")})
-	}
-	if keys.Hidden > 0 {
-		rows = append(rows, []string{"hidden", term.CountOf(int(keys.Hidden), "key") + " that you may not read"})
-	}
-	return rows
 }
 
 // openUnchanged opens a file. It fails if the file has changed since the check. A backup job may replace it
@@ -252,26 +256,4 @@ func verifiedSource(choice *backupChoice, path string) (from client.RestoreSourc
 type readCloser struct {
 	io.Reader
 	io.Closer
-}
-
-func did(what string, r *wire.Restoration) term.Sheet {
-	return term.Sheet{Rows: slices.Concat([][]string{{"done", what}}, restorationSheet(r).Rows)}
-}
-
-func restorationSheet(r *wire.Restoration) term.Sheet {
-	if r == nil {
-		return term.Sheet{Rows: [][]string{{"restored", "earlier, by this request; its evidence is no longer kept"}}}
-	}
-	s := term.Sheet{Rows: [][]string{
-		{"image", fmt.Sprintf("cluster %s, epoch %d, revision %d, newest token %d", r.ImageCluster, r.ImageEpoch, r.ImageRevision, r.ImageToken)},
-		{"epoch", fmt.Sprintf("%d, was %d", r.Epoch, r.EpochBefore)},
-		{"floor", fmt.Sprintf("%d, was %d: every token below is stale", r.Floor, r.FloorBefore)},
-		{"revision", fmt.Sprintf("goes on above %d, was %d", r.Above, r.RevisionBefore)},
-		{"keys", fmt.Sprintf("%d added, %d changed, %d removed", r.Added, r.Changed, r.Removed)},
-		{"locks", fmt.Sprintf("%d ended, and %d waiters", r.Locks, r.Waiters)},
-	}}
-	if r.Principals > 0 {
-		s.Rows = append(s.Rows, []string{"access", fmt.Sprintf("%d principals and %d secrets of the image added", r.Principals, r.Credentials)})
-	}
-	return s
 }
