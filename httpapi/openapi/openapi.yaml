@@ -2896,6 +2896,10 @@ components:
               description: Newest first.
             lock: {type: string, description: The lock with whose lease the key ends.}
             remainingMs: {type: integer, format: int64, description: The time until that lease expires.}
+            failedRollouts:
+              type: object
+              additionalProperties: {$ref: '#/components/schemas/FailedRollout'}
+              description: By version.
 
     List:
       description: A page of keys in order.
@@ -3090,6 +3094,18 @@ components:
         action: {type: string, x-extensible-enum: [add, update, delete]}
         old: {$ref: '#/components/schemas/KeyVersion'}
         new: {$ref: '#/components/schemas/KeyVersion'}
+        failedRollout: {$ref: '#/components/schemas/FailedRollout'}
+
+    FailedRollout:
+      description: >-
+        Says that the latest rollout of a value or a delete did not succeed. A `KeyDiff` has it only
+        in the plan of a rollback, for the state that the key would get.
+      type: object
+      required: [phase, revision]
+      properties:
+        phase: {type: string, x-extensible-enum: [rolled-back, superseded]}
+        revision: {type: integer, format: int64, description: At which the rollout wrote the key.}
+        at: {type: string, format: date-time}
 
     KeyVersion:
       description: One version of a key. It has a value only if `values` was set.

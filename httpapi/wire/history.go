@@ -65,6 +65,8 @@ type KeyDiff struct {
 	Action string      `json:"action"`
 	Old    *KeyVersion `json:"old,omitempty"` // absent for ActionAdd
 	New    *KeyVersion `json:"new,omitempty"` // absent for ActionDelete
+
+	FailedRollout *FailedRollout `json:"failedRollout,omitempty"` // of New or the delete; only in a RollbackPlan
 }
 
 // KeyVersion is one side of a KeyDiff. It has a value only with ?values=true.

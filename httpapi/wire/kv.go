@@ -112,6 +112,8 @@ type Entry struct {
 	EnforcedBy *Enforcement `json:"enforcedBy,omitempty"`
 	History    []ValueMeta  `json:"history"` // newest first
 
+	FailedRollouts map[uint64]FailedRollout `json:"failedRollouts,omitempty"` // by version
+
 	Lock        string `json:"lock,omitempty"`        // with whose lease the key ends
 	RemainingMs int64  `json:"remainingMs,omitempty"` // of that lease
 	Read

@@ -190,7 +190,7 @@ func (e *ending) decide(txn *fsm.Txn, lock string) (fsm.Decision, error) {
 	case lock != "":
 		txn.Tokens = []uint64{e.token}
 	default:
-		holder := map[bool]string{true: "rollout abort", false: "rollout accept"}[e.abort]
+		holder := map[bool]string{true: rollouts.AbortHolder, false: "rollout accept"}[e.abort]
 		granted, err := e.step(ctx, &fsm.Acquire{Resource: e.prefix, Holder: holder, LeaseID: randomid.New(), TTLMs: endingTTLMs})
 		if err != nil || granted.Code != fsm.Granted {
 			granted.RequestID = e.request.ID

@@ -19,6 +19,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/store"
 	"github.com/fencekv/fencekv/httpapi/internal/view"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
 	"github.com/fencekv/fencekv/schema"
 )
 
@@ -222,6 +223,7 @@ func entryOf(state *fsm.State, e *fsm.Entry, maxToken uint64, by *fsm.Enforcemen
 	return &wire.Entry{
 		Key: e.Key, CreateRevision: e.CreateRevision, ValueMeta: view.Meta(e.Now),
 		MaxToken: maxToken, EnforcedBy: view.Enforcement(by), History: history, Read: read,
+		FailedRollouts: rollouts.NewOutcomes(state).FailedVersions(e),
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/history"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // Rollback returns a tree to an earlier revision.
@@ -171,8 +172,11 @@ func (r *rollback) sendPlan(w http.ResponseWriter, state *fsm.State, plan *rollb
 		return err
 	}
 	list := call.JsonList{Call: r.c}
+	outcomes := rollouts.NewOutcomes(state)
 	for _, change := range plan.changes {
-		if err := list.Add(keyDiff(change, false)); err != nil {
+		diff := keyDiff(change, false)
+		diff.FailedRollout = outcomes.FailureOf(change.Key, change.New)
+		if err := list.Add(diff); err != nil {
 			return err
 		}
 	}

@@ -62,6 +62,11 @@ func (in Scope) Diff(s *fsm.State, prefix, after string, from, to uint64, limit 
 	return changes, gone.orNil(in.forgotten(s, prefix))
 }
 
+// IsSameValue reports whether a diff would show no change between two values. Each may be nil or a tombstone.
+func IsSameValue(a, b *fsm.Value) bool {
+	return !KeyChange{Old: existing(a), New: existing(b)}.differs()
+}
+
 func (c KeyChange) differs() bool {
 	if c.Old == nil || c.New == nil || c.Old == c.New {
 		return c.Old != c.New

@@ -32,6 +32,9 @@ delete. So a second rollback undoes the first.
 This is a new write with the same rules as put, so the history keeps both. It is
 refused if somebody else writes the key at the same time.
 
+Every rollback warns if a value has failed a rollout, or was overwritten before
+its rollout had finished. At a terminal, it then asks first, also for one key.
+
 With PREFIX/, all keys under it return to a revision that fencekv history lists.
 Keys that were added since are deleted. Without a revision, rollback undoes the
 last change with all its parts, unless that was a rollback of the tree. It is
@@ -110,9 +113,16 @@ value is no longer kept, or if the tree changes meanwhile.`,
 			f.Summary = func(w wire.Written) term.Sheet {
 				return term.Sheet{Head: []string{"key", "version", "rolled back to"}, Rows: [][]string{{key, cli.VersionName(w.Version), cli.VersionName(to.Version)}}}
 			}
-			return a.Write(cmd, key, "@-", &f, func(ctx context.Context, c *cli.Caller, options []client.WriteOption) (*client.Written, error) {
-				back := keyRollback{key: key, value: e.Value, current: current, to: to, now: h.ValueMeta, condition: client.AtRevision(expected), numbered: cmd.Flags().Changed("sequence")}
-				return back.write(ctx, c, options)
+			back := keyRollback{key: key, value: e.Value, current: current, to: to, now: h.ValueMeta, condition: client.AtRevision(expected), numbered: cmd.Flags().Changed("sequence")}
+			warning := rollbackWarning{app: a}
+			if wrote == 0 { // otherwise this only repeats a request that has taken effect
+				warning.values = plans.FailedValuesOfVersion(h, to)
+			}
+			return warning.around(func() error {
+				if err := warning.confirm(cmd.Context()); err != nil {
+					return err
+				}
+				return a.Write(cmd, key, "@-", &f, back.write)
 			})
 		},
 	}

@@ -105,9 +105,15 @@ func (r *treeRollback) run(ctx context.Context) error {
 	if plan.Parts > 1 && r.app.Flags.Output != cli.AsJSON {
 		cli.Notef(r.app, "It takes %d transactions, so readers can see a part of the keys.\nIf it is interrupted, run it again.\n", plan.Parts)
 	}
+	warning := rollbackWarning{r.app, plans.FailedValuesOfRollback(plan)}
 	if r.flags.Dry || len(plan.Keys) == 0 {
+		warning.print()
 		return nil
 	}
+	return warning.around(func() error { return r.confirmAndCommit(ctx, plan, reviewed) })
+}
+
+func (r *treeRollback) confirmAndCommit(ctx context.Context, plan *client.RollbackPlan, reviewed uint64) error {
 	if err := cli.Confirm(ctx, r.app, "", "Roll back "+term.CountOf(len(plan.Keys), "key")+"?"); err != nil {
 		return err
 	}

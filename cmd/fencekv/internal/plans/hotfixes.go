@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/fencekv/fencekv/client"
@@ -40,6 +41,7 @@ func (p *Plan) noteHotfixes(ctx context.Context, a *cli.App, after uint64) {
 		}
 	}
 	search.note(ctx, a, u.undoes)
+	u.findFailedValues(ctx, search.corrected).Note(a, "plan")
 }
 
 // NoteHotfixesOfRollback names the hotfixes that a rollback under prefix would replace. To undo is its purpose,
@@ -63,6 +65,9 @@ type hotfixSearch struct {
 	prefix   string
 	after    uint64          // earlier changes are not named
 	replaced map[string]bool // the keys of the plan whose last change is not found yet
+
+	// corrected gets the keys that a rollback or a hotfix has written, because a failed rollout ends in one of those.
+	corrected []string
 }
 
 // replacedChange is the last change of some keys of a plan.
@@ -84,8 +89,12 @@ func (s *hotfixSearch) note(ctx context.Context, a *cli.App, undoes func(context
 	usual, usualSince := usualAuthor(history.Changes)
 	firstFenced := firstFencedRevision(history)
 	var lines []string
+	var hotfixes []replacedChange
 	for i := range history.Changes {
 		change := s.takeKeys(&history.Changes[i])
+		if change.Rollback && change.Revision > s.after {
+			s.addCorrected(change.Keys)
+		}
 		if len(change.replaced) == 0 || change.Revision <= s.after {
 			continue
 		}
@@ -93,15 +102,39 @@ func (s *hotfixSearch) note(ctx context.Context, a *cli.App, undoes func(context
 		change.followsPlan = change.Revision > firstFenced
 		if change.Person.ID != "" || isUnusual || undoes(ctx, change) {
 			lines = append(lines, change.describe(s.prefix))
+			hotfixes = append(hotfixes, change)
+			s.addCorrected(change.replaced)
 		}
 	}
 	if more := len(lines) - namedHotfixes; more > 0 {
 		lines = append(lines[:namedHotfixes], fmt.Sprintf("  ... and %d more, which fencekv history shows", more))
 	}
 	if len(lines) > 0 {
-		cli.Notef(a, "warning: this plan replaces what people have changed:\n")
+		cli.Notef(a, "warning: this plan replaces %s:\n", describeAuthors(hotfixes, usual))
 		cli.NoteLines(a, lines)
 	}
+}
+
+func (s *hotfixSearch) addCorrected(keys []wire.ChangedKey) {
+	for _, k := range keys {
+		s.corrected = append(s.corrected, k.Key)
+	}
+}
+
+// describeAuthors says whose changes a plan replaces. Only sign-on shows that an author is a person.
+func describeAuthors(hotfixes []replacedChange, usual string) string {
+	allAre := func(test func(replacedChange) bool) bool {
+		return !slices.ContainsFunc(hotfixes, func(c replacedChange) bool { return !test(c) })
+	}
+	switch {
+	case allAre(func(c replacedChange) bool { return c.Person.ID != "" }):
+		return "what people have changed"
+	case allAre(func(c replacedChange) bool { return c.Author == wire.Anonymous }):
+		return "what callers without a credential have changed"
+	case allAre(func(c replacedChange) bool { return c.Author == usual && c.Person.ID == "" }):
+		return fmt.Sprintf("what %s, the usual author of this prefix, has changed", term.Printable(usual))
+	}
+	return "what the following authors have changed"
 }
 
 // takeKeys must get the newest change first.
@@ -188,16 +221,9 @@ func (u *undoing) undoes(ctx context.Context, change replacedChange) bool {
 }
 
 // hadValue reports whether a key had its planned value shortly before a version. A hotfix may have taken several
-// tries. It reads no earlier password, which the audit log would record.
+// tries.
 func (u *undoing) hadValue(ctx context.Context, k wire.ChangedKey, planned *tree.Change) bool {
-	if k.Version < 2 || u.reads >= maxValueReads {
-		return false
-	}
-	hidden, err := u.plan.readMask(ctx)
-	if err != nil {
-		u.reads = maxValueReads // give up
-	}
-	if hidden[planned.Key] {
+	if k.Version < 2 || !u.mayReadEarlier(ctx, planned) {
 		return false
 	}
 	for back := uint64(1); back <= searchedVersions && back < k.Version && u.reads < maxValueReads; back++ {
@@ -211,4 +237,17 @@ func (u *undoing) hadValue(ctx context.Context, k wire.ChangedKey, planned *tree
 		}
 	}
 	return false
+}
+
+// mayReadEarlier limits the reads of earlier values. It allows none of a password, which the audit log would record.
+func (u *undoing) mayReadEarlier(ctx context.Context, planned *tree.Change) bool {
+	if u.reads >= maxValueReads {
+		return false
+	}
+	hidden, err := u.plan.readMask(ctx)
+	if err != nil {
+		u.reads = maxValueReads // give up
+		return false
+	}
+	return !hidden[planned.Key]
 }

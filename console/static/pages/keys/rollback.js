@@ -4,6 +4,7 @@ import { confirmDialog, mayOpenDialog } from "../../lib/dialog.js";
 import { h } from "../../lib/dom.js";
 import { count, plural } from "../../lib/format.js";
 import { covers } from "../../lib/rights.js";
+import { failedValuesNotice } from "./failedvalues.js";
 import { authorOf, reasonOf, verdict } from "./parts.js";
 import { showResult } from "./result.js";
 import { goneNotice, planDiff, readPast, treeDiff } from "./treediff.js";
@@ -20,14 +21,16 @@ export function offerRollback(context, seen, version) {
   const { client } = context;
   const { key } = seen;
   return offer(context, async () => {
-    const [current, target, fenced, masked] = await Promise.all([
+    const [current, target, fenced, masked, { failedRollouts }] = await Promise.all([
       readVersion(client, key, seen),
       readVersion(client, key, version),
       client.fenced(key),
       maskedKeys(client, [key]),
+      client.meta(key), // a rollout can end without a write of this key
     ]);
     return {
       title: `Roll back to v${target.version}?`,
+      warning: failedValuesNotice([{ key, failedRollout: failedRollouts?.[target.version] }]),
       body: [
         h("p", `This writes the value of v${target.version} to `, h("code", key),
           ` as a new version, if the key is still at v${seen.version}.`,
@@ -84,7 +87,8 @@ export function offerTreeRollback(context, prefix, to, wholeLast = false) {
 export function offerTreeUndo(context, prefix, only) {
   return offerPlan(context, prefix, { only }, {
     explain: async ({ keys }) => [
-      h("p", { class: "notice" }, "It undoes only the refused change. All other changes stay."),
+      h("p", { class: "notice" },
+        "It undoes only the refused change. All other changes stay."),
       await planDiff(context.client, prefix, keys),
     ],
   });
@@ -124,11 +128,12 @@ function offerPlan(context, prefix, target, /** @type {any} */ { check, explain 
     ];
     if (plan.refusals.length > 0) return impossible(body.slice(1));
     const change = (reason) => treeChange(client, prefix, target, plan, reason);
-    return { title: `Roll back ${prefix}?`, body, change };
+    return { title: `Roll back ${prefix}?`, warning: failedValuesNotice(plan.keys), body, change };
   });
 }
 
-// `prepare` returns {title, body, change(reason)}. Without `change`, the dialog only explains.
+// `prepare` returns {title, warning, body, change(reason)}.
+// Without `change`, the dialog only explains.
 async function offer({ client, signal, showError }, prepare) {
   let question;
   try {
@@ -141,13 +146,14 @@ async function offer({ client, signal, showError }, prepare) {
   }
   if (!mayOpenDialog(signal)) return;
 
-  const { title, body, change } = question;
+  const { title, warning, body, change } = question;
   let result; // a promise, because the dialog can be closed while the write is on its way
   await confirmDialog({
     title,
-    body,
+    body: [warning, body],
     wide: true,
-    confirm: change && "Roll back",
+    danger: Boolean(warning),
+    confirm: change && (warning ? "Roll back anyway" : "Roll back"),
     reason: change && "required",
     action: (text) => (result = applyChange(client, change(text))),
   });
