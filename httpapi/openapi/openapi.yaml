@@ -3912,6 +3912,7 @@ components:
           items: {$ref: '#/components/schemas/SuspectChange'}
           description: The oldest ten.
         consumers: {type: integer, format: int64, description: How many fail for this cause.}
+        crashed: {type: integer, format: int64, description: How many of those have crashed. They may have been restarted.}
         first: {$ref: '#/components/schemas/Consumer'}
         undo: {type: array, items: {$ref: '#/components/schemas/Undo'}, description: All are needed.}
         rollout: {$ref: '#/components/schemas/RolloutRef'}

@@ -9,6 +9,7 @@ type Cause struct {
 	Suspects []SuspectChange `json:"suspects,omitempty"` // the oldest ten
 
 	Consumers int64    `json:"consumers"`         // how many fail for this cause
+	Crashed   int64    `json:"crashed,omitempty"` // of those; they may have been restarted
 	Partial   bool     `json:"partial,omitempty"` // more fail, whose prefixes the caller may not read
 	First     Consumer `json:"first"`
 

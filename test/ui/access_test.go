@@ -38,7 +38,7 @@ func TestAccessPage(t *testing.T) {
 		Mappings: []wire.Mapping{{Subject: "repo:shop:main", Principal: "ci"}},
 	}}})
 	p.signIn(addPrincipal(t, n, "security", "", "access"))
-	p.await(`/invoices\/\s+read.*Expires in 2 days\s+Last used.*Never expires\s+No use on record/s.test(document.querySelector("[data-key=billing]").innerText)`)
+	p.await(`/invoices\/\s+read.*Expires in 2 days\s+Last used.*Never expires\s+Not known to have been used/s.test(document.querySelector("[data-key=billing]").innerText)`)
 	p.see("read, write, lock", "The whole store", "https://forge.test", "repo:shop:main as ci")
 	p.checkLooks("access")
 

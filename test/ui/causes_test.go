@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
@@ -44,11 +45,11 @@ func TestOneCauseIsOneCard(t *testing.T) {
 	p.press("Sign out")
 
 	p.signIn(addPrincipal(t, n, "oncall", "cfg/", "read", "write", "lock"))
-	p.see("1 thing needs attention", "5 consumers refuse a change of cfg/defaults/", "Cause in cfg/defaults/: Wait less")
+	p.see("1 thing needs attention", "5 consumers refuse a change of cfg/defaults/", "Caused by this change of cfg/defaults/: Wait less")
 	hasButtons(".findings", 1)
 	p.checkLooks("overview-cause")
 	p.visit("#/keys?key=cfg/prod/api/")
-	p.see("Cause in cfg/defaults/: Wait less")
+	p.see("Caused by this change of cfg/defaults/: Wait less")
 	hasButtons(".rollout", 1)
 	p.checkLooks("rollout-cause")
 	p.click(".rollout [aria-label^='Roll back']")
@@ -69,7 +70,29 @@ func TestOneCauseIsOneCard(t *testing.T) {
 	}
 	report("cfg/prod/api/", "refused", last, ran, last)
 	p.visit("#/overview")
-	p.see("1 thing needs attention", "Suspect in cfg/prod/api/: More workers", "Suspect in cfg/defaults/: Wait longer", "any of 2 changes may be the cause")
+	p.see("1 thing needs attention", "Possibly caused by this change of cfg/prod/api/: More workers", "Possibly caused by this change of cfg/defaults/: Wait longer", "any of 2 changes may be the cause")
 	hasButtons(".findings", 0)
 	p.checkLooks("overview-suspects")
+}
+
+// If this fails, consumers that are down seem to run on with their previous values.
+func TestCrashIsNoRefusal(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t, 1).Nodes[0]
+	awaitLevel2(t, n)
+	good := commit(t, n.Client, "shop/", "First values", map[string]string{"timeout": "10s"})
+	bad := commit(t, n.Client, "shop/", "Wait less", map[string]string{"timeout": "soon"})
+	var reports []wire.Granted
+	for _, name := range []string{"web-1", "web-2"} {
+		report := fmt.Sprintf(`{"name":%q,"prefixes":["shop/"],"state":"refused","revision":%d,"running":%d,"startedMs":1}`, name, bad, good)
+		response := n.Acquire(t, "rollouts/shop/@consumers/"+name, nil, wire.Acquire{Holder: name, TTLMs: 600_000, Value: &report})
+		reports = append(reports, harness.Decode[wire.Granted](t, response))
+	}
+	p := open(t, n.URL+"/ui/")
+	p.hurry()
+	p.see("2 consumers refuse a change of shop/")
+	n.Release(t, reports[0].Resource, nil, reports[0].LeaseID)
+	p.see("2 consumers fail after a change of shop/, and 1 of them has crashed")
+	n.Release(t, reports[1].Resource, nil, reports[1].LeaseID)
+	p.see("2 consumers have crashed after a change of shop/", "Crashed")
 }

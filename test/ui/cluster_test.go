@@ -43,7 +43,7 @@ func TestClusterPage(t *testing.T) {
 	checkTrafficFigures(p)
 
 	other.Pause() // a node that hangs must not hang the page
-	p.see("Needs attention", "cannot lose any")
+	p.see("Needs attention", "stops working if it loses one")
 	seeOnCard(other, `No response.*Lag\s+[\d,]+ entr`)
 	other.Kill()
 	leader.Kill()

@@ -36,7 +36,7 @@ func startIncident(t *testing.T) (p *tab, prints func(commands, pattern string))
 func TestCrashLoop(t *testing.T) {
 	p, prints := startIncident(t)
 	prints("fencekv put cfg/web/mode leaky --reason urgent; shows 'healthy: 3 of 3'; touch crash", "")
-	p.see("3 consumers keep crashing since a change of cfg/web/", "Cause in cfg/web/: urgent")
+	p.see("3 consumers keep crashing since a change of cfg/web/", "Caused by this change of cfg/web/: urgent")
 	p.checkLooks("overview-crash-loop")
 	for range 8 {
 		prints("status", `(?s)refused: 0 of 3 consumers.*crashed \d+ times.*To undo only that: fencekv rollback cfg/web/`)
@@ -57,7 +57,7 @@ func TestFailedStageWithPasswords(t *testing.T) {
 		shows 'baking'; kill -KILL $!; fencekv locks revoke cfg/web/ --yes; touch crash; shows ' restarted'`, "")
 	prints("status", `(?s)0 of 3 consumers.*you may not read(.*held back +before \d+){2}.*To undo it: fencekv rollout abort cfg/web/`)
 	p.visit("#/keys?key=cfg/web/")
-	p.see("1 lost · 2 waiting", "Cause in cfg/web/: tuning", "has the values before revision", "You may not read")
+	p.see("1 lost · 2 waiting", "Caused by this change of cfg/web/: tuning", "has the values before revision", "You may not read")
 	p.seeNo("last healthy with")
 	p.checkLooks("rollout-held-back")
 	p.press("Abort")

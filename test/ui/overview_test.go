@@ -42,7 +42,7 @@ func TestOverview(t *testing.T) {
 	t.Cleanup(front.Close)
 	p := open(t, front.URL+"/ui/")
 	p.signIn(n.Client.Secret)
-	p.see("Nothing needs attention", "No changes on record")
+	p.see("Nothing needs attention", "No changes on record", "No credential expires within 14 days.", "No folder has a quota.")
 	p.seeNo("story")
 	p.checkLooks("overview-calm")
 	for path, check := range map[string]string{
@@ -80,7 +80,8 @@ func TestOverview(t *testing.T) {
 	billing := addExpiring(t, n, "billing", "shop/workers", 60*time.Hour)
 	p.press("Refresh")
 	p.see("4 things need attention", "web-1 refuses a change of shop/", "timeout is not a duration", "The quota of search/ is full",
-		"worker-1 (as dana) came too late for jobs/report", "A secret of billing expires in 2 days", "Add two shards")
+		"worker-1 (as dana) tried to write jobs/report without holding its lock", "A secret of billing expires in 2 days", "Add two shards")
+	p.see("1 credential expires within 14 days.", "1 quota is full or nearly full.", "1 write from a former lock holder")
 	p.seeNo("does not respond")
 	p.seeNo(fmt.Sprint(edit))
 	p.seeNo(fmt.Sprint(begun))
@@ -92,12 +93,12 @@ func TestOverview(t *testing.T) {
 	p.await(fmt.Sprintf(`copied == "%d"`, begun))
 
 	p.press("Roll back")
-	p.see("This changes 2 keys", "It undoes only the refused change")
+	p.see("This changes 2 keys", "It undoes only the change that caused")
 	p.press("Cancel")
 
 	for secret, texts := range map[string][]string{
-		billing: {"1 thing needs attention", "Your credential expires in 2 days", "First rollout", "Only in shop/workers."},
-		addPrincipal(t, n, "team", "team/", "read"):   {"No problem in the part that was checked", "Only in team/.", "needs the right “metrics”"},
+		billing: {"1 thing needs attention", "Your credential expires in 2 days", "First rollout", "Checked only shop/workers."},
+		addPrincipal(t, n, "team", "team/", "read"):   {"No problem in the part that was checked", "Checked only team/.", "needs the right “metrics”"},
 		addPrincipal(t, n, "sensor", "team/", "lock"): {"No problem in the part that was checked", "needs the right “read”"},
 		addPrincipal(t, n, "ops", "", "metrics"):      {"2 things need attention", "needs the right “read”"},
 	} {
@@ -178,7 +179,7 @@ func TestRollBackToTheLastHealthyKeys(t *testing.T) {
 	report := fmt.Sprintf(`{"name":"web","prefixes":["shop/"],"state":"refused","revision":%d,"running":%d,"failed":%d}`, last, good, bad)
 	n.Acquire(t, "rollouts/shop/@consumers/1", nil, wire.Acquire{Holder: "web", TTLMs: 600_000, Value: &report, Replace: true})
 	p := open(t, n.URL+"/ui/")
-	p.see("Cause in shop/: hurry")
+	p.see("Caused by this change of shop/: hurry")
 	p.press("Roll back")
 	p.save("Roll back", "it is refused")
 	if got := string(n.Get(t, "shop/timeout").Body); got != "10s" {

@@ -1,7 +1,7 @@
 // The first page: what needs attention, and what has changed.
 
 import { h, render } from "../lib/dom.js";
-import { count, time } from "../lib/format.js";
+import { count, plural, time } from "../lib/format.js";
 import { pacedBy } from "../lib/poll.js";
 import { badge, pageHeader } from "../lib/ui.js";
 import { checksFor } from "./overview/checks.js";
@@ -84,8 +84,8 @@ function checkItem({ name, progress, findings, text, at }) {
   const found = problems.length > 0 && progress !== "failed";
   return h("li", { "data-key": name },
     h("div", { class: "row" }, h("h3", name),
-      found ? badge(`${count(problems.length)} found`, tone) : badge(...PROGRESS[progress])),
-    h("p", { class: "muted small" }, text, at > 0 && [h("br"), `Last read ${time(at)}`]));
+      found ? badge(plural(problems.length, "problem"), tone) : badge(...PROGRESS[progress])),
+    h("p", { class: "muted small" }, text, at > 0 && [h("br"), `Checked at ${time(at)}`]));
 }
 
 function findingList(findings) {

@@ -25,7 +25,7 @@ type cause struct {
 
 	suspects map[string]suspect // by key
 	rows     []*row             // of the instances that the caller has asked about
-	others   []*instance
+	others   []*failure
 }
 
 // findCauses says why the instances of some rows fail. All others that fail are evidence too, so a cause and its
@@ -60,7 +60,7 @@ func (f *Fleet) findCauses(rows []*row) []*cause {
 			if r := asked[x.instance]; r != nil {
 				c.rows = append(c.rows, r)
 			} else {
-				c.others = append(c.others, x.instance)
+				c.others = append(c.others, x)
 			}
 		}
 	}

@@ -50,21 +50,30 @@ func (mayRead viewer) hideInCauses(causes []*cause) (shown []wire.Cause) {
 	for _, c := range causes {
 		w := c.Cause
 		w.First = mayRead.hideInRow(c.rows[0])
-		w.Consumers = int64(len(c.rows))
+		for _, r := range c.rows {
+			countFailure(&w, r.failure)
+		}
 		for _, other := range c.others {
-			if slices.ContainsFunc(other.service.layers, mayRead.mayReadAll) {
-				w.Consumers++
+			if slices.ContainsFunc(other.instance.service.layers, mayRead.mayReadAll) {
+				countFailure(&w, other)
 			}
 		}
 		suspects := slices.DeleteFunc(c.sortedSuspects(), func(s suspect) bool { return !mayRead.mayReadAll(s.layer) })
 		if len(suspects) < len(c.suspects) {
 			w = wire.Cause{
 				Prefix: c.rows[0].scope.prefix, Suspects: firstOf(changesOf(suspects, false), maxSuspects),
-				Consumers: w.Consumers, First: w.First, NoUndo: whyHidden,
+				Consumers: w.Consumers, Crashed: w.Crashed, First: w.First, NoUndo: whyHidden,
 			}
 		}
 		w.Partial = w.Consumers < int64(len(c.rows)+len(c.others))
 		shown = append(shown, w)
 	}
 	return shown
+}
+
+func countFailure(c *wire.Cause, x *failure) {
+	c.Consumers++
+	if x.crashes > 0 {
+		c.Crashed++
+	}
 }

@@ -55,5 +55,5 @@ export function expiryText({ expires, state }) {
 }
 
 export function lastUse({ lastUsed }) {
-  return lastUsed ? ["Last used ", when(lastUsed)] : "No use on record";
+  return lastUsed ? ["Last used ", when(lastUsed)] : "Not known to have been used";
 }

@@ -5,12 +5,16 @@ const LARGE_LAG = 1000; // entries
 
 const STATES = {
   ready: { tone: "ok", label: "Ready" },
-  not_ready: { tone: "danger", label: "Not ready", problem: "cannot serve writes or current reads" },
+  not_ready: {
+    tone: "danger",
+    label: "Not ready",
+    problem: "cannot serve writes or up-to-date reads",
+  },
   unreachable: { tone: "danger", label: "No response", problem: "does not respond" },
   unknown: {
     tone: "warn",
     label: "Unknown",
-    problem: "runs, but does not say how it is doing. It may have just started",
+    problem: "runs, but does not report its health. It may have just started",
   },
 };
 
@@ -57,8 +61,8 @@ export function verdictOf({ members, node }) {
     problems.push("The store is nearly full. Raise --max-size, or delete keys.");
   }
   if (store?.knownLevel > store?.level && members.every((m) => m.knownLevel > store.level)) {
-    problems.push(`Every node knows level ${store.knownLevel}, and the cluster is at level ` +
-      `${store.level}. To finish the upgrade, run fencekv upgrade finalize.`);
+    problems.push(`Every node supports feature level ${store.knownLevel}, but the cluster still ` +
+      `uses level ${store.level}. To finish the upgrade, run fencekv upgrade finalize.`);
   }
 
   if (!members.some((m) => m.health === "ready")) {
@@ -71,7 +75,9 @@ export function verdictOf({ members, node }) {
 
   const ready = voters.filter((m) => m.health === "ready").length;
   const spare = ready - majority;
-  const margin = spare > 0 ? `can lose ${spare} of them` : "cannot lose any";
+  const margin = spare > 0
+    ? `keeps working if it loses ${spare} of them`
+    : "stops working if it loses one";
   const text = `${ready} of ${voters.length} voters are ready. The cluster ${margin}.` +
     replicasText(members.filter((m) => m.replica));
   if (problems.length > 0) return { tone: "warn", title: "Needs attention", text, problems };
@@ -91,7 +97,7 @@ function problemsOf(member, members) {
   if (lagOf(member, members) > LARGE_LAG) problems.push("is far behind");
   if (status.storageLow) problems.push("is low on disk space");
   if (status.backup?.failed) problems.push(`could not make a backup: ${status.backup.failed}`);
-  if (status.insecure) problems.push("serves a network without TLS");
+  if (status.insecure) problems.push("accepts network connections without TLS");
   for (const { kind, message } of status.troubles ?? []) {
     if (kind !== "member") problems.push(`reports: ${message}`); // that member has its own line
   }

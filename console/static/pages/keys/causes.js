@@ -1,28 +1,46 @@
 // Shows why consumers fail, and offers the undo that the node advises. Nothing is decided here.
 
 import { h } from "../../lib/dom.js";
-import { plural } from "../../lib/format.js";
+import { count, plural } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
 import { byline, reasonOf } from "./parts.js";
 import { offerTreeUndo } from "./rollback.js";
 
-export function causeTitle({ found, prefix, consumers, partial, first }) {
+export function causeTitle(cause) {
+  const { found, prefix, consumers, partial, first } = cause;
+  const crashed = countCrashed(cause);
   const one = consumers === 1;
   const who = one ? first.name : (partial ? "At least " : "") + plural(consumers, "consumer");
-  if (!found) return `${who} of ${prefix} ${one ? "fails" : "fail"}, and the cause is not known`;
-  if (first.crashes > 1) {
-    return `${who} ${one ? "keeps" : "keep"} crashing since a change of ${prefix}`;
+  const haveCrashed = crashed === 1 ? "has crashed" : "have crashed";
+  if (!found) {
+    const fail = one ? "fails" : "fail";
+    const verb = crashed === consumers ? haveCrashed : fail;
+    return `${who} of ${prefix} ${verb}, and the cause is not known`;
   }
-  const verb = first.state === "lost" ? "has died with" : "refuses";
-  return `${who} ${one ? verb : "refuse"} a change of ${prefix}`;
+  const change = `a change of ${prefix}`;
+  if (crashed === 0) return `${who} ${one ? "refuses" : "refuse"} ${change}`;
+  if (crashed < consumers) {
+    return `${who} fail after ${change}, and ${count(crashed)} of them ${haveCrashed}`;
+  }
+  if (first.crashes > 1) return `${who} ${one ? "keeps" : "keep"} crashing since ${change}`;
+  return `${who} ${haveCrashed} after ${change}`;
+}
+
+/**
+ * A node before 0.8.0 sends no count, so only the first consumer is known then.
+ * @param {{crashed?: number, first: {crashes?: number}}} cause
+ * @returns {number}
+ */
+export function countCrashed({ crashed, first }) {
+  return crashed ?? (first.crashes ? 1 : 0);
 }
 
 export function causeDetails({ rights }, { found, suspects = [], undo = [], noUndo }) {
   const denied = undo.find(({ prefix }) => !rights.can("write", prefix));
   return [
     suspects.map((change) => h("div",
-      h("p", found ? "Cause in " : "Suspect in ", folderLink(rights, change.prefix), ": ",
-        reasonOf(change)),
+      h("p", found ? "Caused by this change of " : "Possibly caused by this change of ",
+        folderLink(rights, change.prefix), ": ", reasonOf(change)),
       byline(change))),
     noUndo && h("p", `No undo is advised, because ${noUndo}.`),
     denied && h("p", `To undo it, you need the right “write” on ${denied.prefix}.`),
@@ -33,7 +51,7 @@ export function undoButtons(context, { undo = [] }, refresh) {
   return undo.filter(({ prefix }) => context.rights.can("write", prefix)).map(({ prefix, only }) =>
     h("button", {
       "data-key": `undo ${prefix}`,
-      "aria-label": `Roll back the refused change of ${prefix}`,
+      "aria-label": `Roll back the bad change of ${prefix}`,
       onclick: () => offerTreeUndo(context, prefix, only).finally(refresh),
     }, undo.length > 1 ? `Roll back ${prefix}` : "Roll back"));
 }

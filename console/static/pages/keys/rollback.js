@@ -88,7 +88,7 @@ export function offerTreeUndo(context, prefix, only) {
   return offerPlan(context, prefix, { only }, {
     explain: async ({ keys }) => [
       h("p", { class: "notice" },
-        "It undoes only the refused change. All other changes stay."),
+        "It undoes only the change that caused the failure. All other changes stay."),
       await planDiff(context.client, prefix, keys),
     ],
   });

@@ -116,7 +116,7 @@ export function whyStuck({ rollout, counts }) {
     return "The pipeline died before the rollout ended. Its values are still in the store.";
   }
   return counts.lagging > 0 &&
-    `${plural(counts.lagging, "consumer")} did not take the change within ten minutes.`;
+    `${plural(counts.lagging, "consumer")} did not start using the change within ten minutes.`;
 }
 
 /** Offers to end an unfinished rollout. If a right is missing, the node's refusal names it. */

@@ -1,7 +1,7 @@
 // The questions that the first page asks.
 //
-// The `read` of a check throws, or returns {progress, text, findings, at}. The text says what it
-// covers. A finding is {id, tone, label, title, link, details, actions}. With the tone "accent", it
+// The `read` of a check throws, or returns {progress, text, findings, at}. The text states the
+// result. A finding is {id, tone, label, title, link, details, actions}. With the tone "accent", it
 // is work in progress and no problem.
 
 import { whyLate } from "../../lib/decisions.js";
@@ -59,9 +59,12 @@ async function checkChanges(context) {
   // The worst come first, so all that follow a healthy one are healthy.
   const { state, counts } = trees.at(-1) ?? {};
   const cut = moreTrees > 0 && (!["healthy", "unwatched"].includes(state) || counts.dropped > 0);
-  return result(treeFindings(context, page),
-    `Consumers follow ${plural(trees.length + moreTrees, "folder")}.`,
-    cut && `Only the worst ${count(trees.length)}.`, only(rights.scopes()));
+  const text = trees.length === 0
+    ? "No program reports whether its configuration works."
+    : "Consumers are programs that report whether their configuration works. " +
+      `This covers ${plural(trees.length + moreTrees, "folder")}.`;
+  return result(treeFindings(context, page), text,
+    cut && `Only the worst ${count(trees.length)} are shown.`, only(rights.scopes()));
 }
 
 async function checkLateWrites({ client, rights, signal, holders }) {
@@ -77,12 +80,14 @@ async function checkLateWrites({ client, rights, signal, holders }) {
     id: `late ${keyOf(d)}`,
     tone: "warn",
     label: "Late write",
-    title: `${senderName({ ...d, holder: names[i] }) || "Somebody"} came too late for ${keyOf(d)}`,
+    title: `${senderName({ ...d, holder: names[i] }) || "Somebody"} tried to write ${keyOf(d)} ` +
+      "without holding its lock",
     link: href("timeline", { resource: keyOf(d), until: Date.parse(d.at) }),
     details: h("p", "The store refused the write ", when(d.at), `, because ${whyLate(d)}.`),
   }));
-  return result(findings, "On record for the last hour.",
-    page.next && `Only the newest ${MAX_LATE_WRITES}.`, only(scopes));
+  const writes = late.length === 0 ? "no write" : plural(late.length, "write");
+  return result(findings, `The last hour's record has ${writes} from a former lock holder.`,
+    page.next && `Only the newest ${MAX_LATE_WRITES} were checked.`, only(scopes));
 }
 
 async function checkQuotas({ client, rights, signal }) {
@@ -103,13 +108,15 @@ async function checkQuotas({ client, rights, signal }) {
       details: tight.map(({ text }) => h("p", `It uses ${text}.`)),
     };
   });
-  return result(findings, `${plural(quotas.length, "folder")} with a quota.`, only(scopes));
+  const text = quotas.length === 0
+    ? "No folder has a quota."
+    : `${clause(findings.length, "quota", "is", "are")} full or nearly full.`;
+  return result(findings, text, only(scopes));
 }
 
 async function checkCredentials(context) {
   const { client, rights, signal } = context;
-  if (!rights.enforced) return result([], "Access control is off.");
-  const text = "Expiry within 14 days.";
+  if (!rights.enforced) return result([], "Access control is off, so none are needed.");
   const finding = (whose, expiry, details) => ({
     id: `credential ${whose} ${expiry.expires}`,
     tone: expiry.state === "expired" ? "danger" : "warn",
@@ -120,15 +127,31 @@ async function checkCredentials(context) {
   });
   if (rights.can("metrics") || rights.can("access")) {
     const { list, total } = await readExpiries(context);
-    if (total === undefined) return { progress: "failed", text: "The node does not say." };
+    if (total === undefined) {
+      return { progress: "failed", text: "This node does not report when credentials expire." };
+    }
+    const text = list.some(({ state }) => state === "expired")
+      ? `${clause(total, "credential", "has", "have")} expired, or will within 14 days.`
+      : `${clause(total, "credential", "expires", "expire")} within 14 days.`;
     return result(list.map((e) => finding(`A ${e.kind} of ${e.principal}`, e, lastUse(e))), text,
-      total > list.length && `Only the first ${count(list.length)} of ${count(total)}.`);
+      total > list.length && `Only the first ${count(list.length)} are shown.`);
   }
   const own = await client.whoami({ signal });
   const due = !own.issuer && Date.parse(own.expires) - Date.now() < WARN_BEFORE_MS;
   const advice = "Ask an administrator for a new one.";
-  return result(due ? [finding("Your credential", own, advice)] : [], text, "Only your own.");
+  return result(due ? [finding("Your credential", own, advice)] : [],
+    `Your credential needs ${due ? "a" : "no"} replacement within 14 days.`,
+    "To check the others, you need the right “metrics”.");
 }
+
+/**
+ * Returns a subject with its verb, such as "No quota is" or "2 quotas are".
+ * @type {(number: number, noun: string, verbForOne: string, verbForMany: string) => string}
+ */
+const clause = (number, noun, verbForOne, verbForMany) => {
+  const subject = number === 0 ? `No ${noun}` : plural(number, noun);
+  return `${subject} ${number > 1 ? verbForMany : verbForOne}`;
+};
 
 // Each gap says what the check has left out, or is false.
 function result(findings, text, ...gaps) {
@@ -137,11 +160,11 @@ function result(findings, text, ...gaps) {
 }
 
 function denied(right) {
-  return { progress: "denied", findings: [], text: `This needs the right “${right}”.` };
+  return { progress: "denied", findings: [], text: `This check needs the right “${right}”.` };
 }
 
 /** Names the scopes that were read, unless that is the whole store. */
 export function only(scopes) {
   const more = scopes.length > 3 ? ` and ${count(scopes.length - 3)} more` : "";
-  return !scopes.includes("") && `Only in ${scopes.slice(0, 3).join(", ")}${more}.`;
+  return !scopes.includes("") && `Checked only ${scopes.slice(0, 3).join(", ")}${more}.`;
 }

@@ -26,7 +26,7 @@ export function recentChanges(context) {
   async function read() {
     try {
       const { changes, more } = await readChanges(context, scopes);
-      render(extent, only(scopes), ` Last read ${time(Date.now())}`);
+      render(extent, only(scopes), ` Updated at ${time(Date.now())}`);
       render(list, changes.length > 0 ? h("ol", changes.map(changeItem)) : nothing(more));
     } catch (/** @type {any} */ error) {
       render(list, note(`The changes could not be read. ${error.message}`));
@@ -74,7 +74,9 @@ function changeItem({ keys, moreKeys, rollback, reason, author, person, holder, 
 }
 
 function nothing(more) {
-  if (more) return note("The newest changes are all internal. Open a folder to see its changes.");
+  if (more) {
+    return note("The newest changes are all to fencekv's own keys. Open a folder to see yours.");
+  }
   return emptyState("No changes on record", "Changes appear here with their author and reason.",
     h("a", { href: href("timeline") }, "See fencing at work"));
 }

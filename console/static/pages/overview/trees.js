@@ -3,8 +3,13 @@
 import { h } from "../../lib/dom.js";
 import { plural } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
-import { causeDetails, causeTitle, undoButtons } from "../keys/causes.js";
+import { causeDetails, causeTitle, countCrashed, undoButtons } from "../keys/causes.js";
 import { changeSummary, countsText, endButtons, whyStuck } from "../keys/rollout.js";
+
+const DROPPED = "A consumer that stops reporting has died, or can't use the cluster. " +
+  "If it still runs, it may have old values.";
+const BAKING = "Baking means that the pipeline watches the consumers for a while, " +
+  "and undoes the change if one fails.";
 
 /** Returns one finding for each cause of refusals, and one for each folder with another problem. */
 export function treeFindings(context, { rollouts, trees, causes = [] }) {
@@ -26,7 +31,7 @@ function causeFinding(context, cause, statusOf) {
   return {
     id: `cause ${prefix} ${suspects?.[0].revision ?? noUndo}`,
     tone: "danger",
-    label: "Refused",
+    label: countCrashed(cause) > 0 ? "Crashed" : "Refused",
     title: causeTitle(cause),
     link: href("keys", { key: prefix }),
     details: [
@@ -54,8 +59,8 @@ function treeFinding(context, status) {
     link: href("keys", { key: prefix }),
     details: [
       h("p", whyStuck(status)),
-      label === "Dropped" ? h("p", "Such a consumer may still run, and misses all changes.")
-        : changeSummary(status),
+      label === "Dropped" ? h("p", DROPPED) : changeSummary(status),
+      label === "Baking" && h("p", BAKING),
       h("p", { class: "muted small" }, `Consumers: ${countsText(counts) || "none"}`),
     ],
     actions: endButtons(context, status, context.refresh),
@@ -63,7 +68,7 @@ function treeFinding(context, status) {
 }
 
 function headlineOf({ prefix, state, counts, rollout }) {
-  if (state === "stuck") return ["danger", "Stuck", `A change of ${prefix} is stuck`];
+  if (state === "stuck") return ["danger", "Stuck", `The rollout of ${prefix} is stuck`];
   const dropped = counts.dropped > 0 && `${plural(counts.dropped, "consumer")} stopped reporting`;
   if (state !== "rolling") return dropped && ["warn", "Dropped", `${dropped} on ${prefix}`];
   const label = rollout?.phase === "baking" ? "Baking" : "Rolling out";
