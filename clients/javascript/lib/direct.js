@@ -154,8 +154,12 @@ function newAgents(http, dialer) {
       else socket.once("lookup", check);
       return socket;
     };
-    const dial = ({ exchange, ...options }, done) =>
-      dialer.connect(agent.getName(options), () => open(options), exchange, done);
+    const dial = ({ exchange, ...options }, done) => {
+      // nock and MSW call this from an agent of theirs, and need the socket at once.
+      const isWrapped = options.agent && options.agent !== agent;
+      if (isWrapped || !exchange) return open(options);
+      return dialer.connect(agent.getName(options), () => open(options), exchange, done);
+    };
     agent.createConnection = Deno ? open : dial;
     return [lane, agent];
   }));
