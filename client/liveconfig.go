@@ -100,7 +100,7 @@ func FollowConfig[T any](ctx context.Context, c *Client, o ConfigOptions[T]) (*L
 	}
 	l := &LiveConfig[T]{options: o, cache: newConfigCache(o.Cache, o.Layers, c.cfg.Endpoints), retries: checkRetries{limit: o.RetryCheckFor}}
 	l.reporter = c.NewReporter(ReporterOptions{Prefixes: o.Layers, Name: o.Name, Stages: true, OnError: func(err error) {
-		l.warn(fmt.Errorf("rollouts can't see this program: %w", err))
+		l.warn(fmt.Errorf("%s: %w", unseenWarning, err))
 	}})
 	if l.reporter.key == nil {
 		return nil, errors.New("client: a layer covers the program's own report under " + wire.RolloutPrefix)
@@ -137,8 +137,8 @@ func (l *LiveConfig[T]) Close() {
 }
 
 func (l *LiveConfig[T]) start(ctx context.Context) error {
-	if err := l.cache.findFlaw(); err != nil {
-		l.warn(fmt.Errorf("the cache %s is not fit for an outage: %w", l.options.Cache, err))
+	if err := l.cache.findFlaw(l.options.StrictCache); err != nil {
+		l.warn(err)
 	}
 	for {
 		answer, err := l.source.read(withTraffic(ctx, prompt))
@@ -156,7 +156,7 @@ func (l *LiveConfig[T]) start(ctx context.Context) error {
 		}
 		if l.useCache() {
 			l.problem.Store(&err)
-			l.warn(fmt.Errorf("started from the cache %s: %w", l.options.Cache, err))
+			l.warn(fmt.Errorf("started from the cache %s, because the cluster gave no usable values: %w", l.options.Cache, err))
 			return nil
 		}
 		retried := l.retries.sleep(ctx)
@@ -246,7 +246,7 @@ func (l *LiveConfig[T]) receive(a *configAnswer) {
 	l.retries.first = nil
 	if !a.Canary { // a process that starts from the cache has not been admitted
 		if err := l.cache.write(document); err != nil {
-			l.warn(fmt.Errorf("write the cache %s: %w", l.options.Cache, err))
+			l.warn(fmt.Errorf("can't write the cache %s, so a start during an outage won't have these values: %w", l.options.Cache, err))
 		}
 	}
 	l.reporter.Healthy(tree)

@@ -41,10 +41,12 @@ func newConfigCache(path string, layers, endpoints []string) configCache {
 }
 
 // findFlaw returns a flaw that the next write would hide until an outage.
-func (c *configCache) findFlaw() error {
+func (c *configCache) findFlaw(strict bool) error {
 	if info, err := os.Stat(c.path); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
-		_, err := c.read(true)
-		return err
+		return cacheorigin.FindFlaw(c.path, strict, "StrictCache", func(checksOrigin bool) error {
+			_, err := c.read(checksOrigin)
+			return err
+		})
 	}
 	return nil
 }

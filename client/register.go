@@ -68,19 +68,22 @@ type pace struct {
 	minPut time.Duration
 	// maxFault is the longest pause after a put that the store has not decided on.
 	maxFault time.Duration
-	// The pauses after a lasting refusal grow from the first to the second.
-	minRefused, maxRefused time.Duration
+	// The pauses after a lasting refusal grow from minRefused to maxRefusedPause.
+	minRefused time.Duration
 }
+
+// maxRefusedPause is at most 27 s with its jitter, so that a new right takes effect within 30 s.
+const maxRefusedPause = 18 * time.Second
 
 var (
 	registrationPace = pace{
 		traffic: urgent, horizon: 4500 * time.Millisecond, minPut: time.Second, maxFault: 300 * time.Millisecond,
-		minRefused: 2 * time.Second, maxRefused: 30 * time.Second,
+		minRefused: 2 * time.Second,
 	}
 	// No request depends on a report, and many programs have no right to one. So it takes its time.
 	reportPace = pace{
 		traffic: patient, horizon: DefaultTTL, minPut: DefaultTimeout, maxFault: maxPatientPause,
-		minRefused: 30 * time.Second, maxRefused: 5 * time.Minute,
+		minRefused: maxRefusedPause,
 	}
 )
 

@@ -120,7 +120,7 @@ type putRetries struct {
 
 func newPutRetries(p pace) *putRetries {
 	return &putRetries{
-		fault: newFaultBackoff(p), obstacle: newBackoff(250*time.Millisecond, max(time.Second, p.maxFault)), refusal: newBackoff(p.minRefused, p.maxRefused),
+		fault: newFaultBackoff(p), obstacle: newBackoff(250*time.Millisecond, max(time.Second, p.maxFault)), refusal: newBackoff(p.minRefused, maxRefusedPause),
 		quietUntil: time.Now().Add(p.horizon),
 	}
 }

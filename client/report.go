@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,6 +25,7 @@ type ReporterOptions struct {
 	// Name is what people see. Default: the program, its host and its process ID.
 	Name string
 	// OnError, if set, is called from another goroutine when the store begins to refuse the reports.
+	// Default: a warning to log/slog.
 	OnError func(error)
 	// Stages says that your program uses only Trees that have passed a [Gate]. Call Trying whenever a Tree
 	// makes a difference to it. Otherwise a rollout looks for another canary. It also says that a key under a
@@ -68,6 +70,9 @@ const (
 	minQuiet, maxQuiet = 100 * time.Millisecond, 5 * time.Second
 )
 
+const unseenWarning = "rollouts can't see this program, so they won't notice if it refuses a change or crashes. " +
+	"The cluster refuses its status report"
+
 // NewReporter returns a Reporter. It writes nothing before the first report.
 func (c *Client) NewReporter(o ReporterOptions) *Reporter {
 	if o.Name == "" {
@@ -84,8 +89,11 @@ func (c *Client) NewReporter(o ReporterOptions) *Reporter {
 	if slices.ContainsFunc(o.Prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) }) {
 		return r
 	}
+	if o.OnError == nil {
+		o.OnError = func(err error) { slog.Warn("fencekv: "+unseenWarning, "prefixes", o.Prefixes, "error", err) }
+	}
 	onError := func(err error) {
-		if o.OnError != nil && c.needsOperator(err) {
+		if c.needsOperator(err) {
 			o.OnError(err)
 		}
 	}

@@ -17,7 +17,7 @@ import { Follower } from "./lib/follow.js";
 import { cleanupSignal, Lock } from "./lib/lock.js";
 import { Nodes } from "./lib/nodes.js";
 import { registeredKey, Registration } from "./lib/register.js";
-import { Reporter } from "./lib/report.js";
+import { Reporter, warnOfUnseen } from "./lib/report.js";
 import { process } from "./lib/runtime.js";
 import { backoff, sleep, until } from "./lib/time.js";
 import { REPORT_TTL_MS, TRAFFIC, URGENT } from "./lib/traffic.js";
@@ -317,7 +317,8 @@ export class Client {
       throw invalid(`A follower of "${prefix}" can't report.\nPass a prefix such as "app/".`);
     }
     const fields = { ttlMs: REPORT_TTL_MS, contentType: "application/json" };
-    const options = { ttlMs: REPORT_TTL_MS, onError, signal: undefined, isReport: true };
+    const options =
+      { ttlMs: REPORT_TTL_MS, onError: warnOfUnseen(onError), signal: undefined, isReport: true };
     return new Reporter(key, {
       name: String(name || (await defaultHolder())),
       prefixes,

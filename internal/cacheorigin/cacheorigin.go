@@ -24,6 +24,20 @@ func Check(saved, own []string) error {
 	return fmt.Errorf("it was written for %s, but this program uses %s", strings.Join(saved, ","), strings.Join(own, ","))
 }
 
+// FindFlaw returns a warning about a flaw of the cache at path, or nil. read tries to read the cache. strict is the
+// value of the option that refuses a cache for other endpoints, and option is its name.
+func FindFlaw(path string, strict bool, option string, read func(checksOrigin bool) error) error {
+	foreign := read(true)
+	if foreign == nil {
+		return nil
+	}
+	if err := read(strict); err != nil {
+		return fmt.Errorf("the cache %s is not fit for an outage, because the program can't start from it: %w", path, err)
+	}
+	return fmt.Errorf("the cache %s may be from another cluster: %w. If the cluster gives no usable values, "+
+		"the program starts from this cache anyway. To refuse it, use %s", path, foreign, option)
+}
+
 // address is the same for all spellings of an endpoint. It has no scheme, because a cluster may begin to use TLS.
 func address(endpoint string) string {
 	parts := hostAndPort.FindStringSubmatch(strings.ToLower(endpoint))

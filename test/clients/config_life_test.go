@@ -26,6 +26,7 @@ var life = []struct {
 	{"reload", (*lifeStory).reloads},
 	{"outage", (*lifeStory).catchesUp},
 	{"stop", (*lifeStory).stops},
+	{"start without the right rollout", (*lifeStory).saysThatItIsUnseen},
 	{"start during an outage", (*lifeStory).startsFromCache},
 	{"start from production's cache", (*lifeStory).warnsOfForeignCache},
 	{"refuse production's cache", (*lifeStory).refusesForeignCache},
@@ -110,6 +111,21 @@ func (s *lifeStory) stops() {
 	}
 }
 
+func (s *lifeStory) saysThatItIsUnseen() {
+	secret := wire.NewSecret()
+	name := "reader" + strings.ToLower(secret.ID)
+	harness.Decode[wire.AccessChanged](s.t, s.node.Send(s.t, "POST", wire.RouteAccess, nil, wire.AccessChange{
+		Principals:  []wire.Principal{{Name: name, Grants: []wire.Grant{{Prefix: s.root, Rights: []string{"read"}}}}},
+		Credentials: []wire.Credential{{ID: secret.ID, Principal: name, Sum: secret.Sum[:]}},
+	}))
+	s.p = s.startWith("production", "FENCEKV_AUTH_TOKEN="+secret.Text)
+	harness.Await(s.t, "the name of the missing right", func() bool {
+		return strings.Contains(fmt.Sprint(s.p.cmd.Stderr), "needs the right rollout")
+	})
+	s.terminate("production")
+	s.hasLogged("so they won't notice if it refuses a change")
+}
+
 func (s *lifeStory) startsFromCache() {
 	s.gate.setFaults([]fault{{Match: "GET /v1/", Do: "lose-request", Times: -1}})
 	s.p = s.startWith("production", "TIMEOUT_MS=300")
@@ -124,6 +140,7 @@ func (s *lifeStory) warnsOfForeignCache() {
 	harness.Await(s.t, "a report", func() bool { return s.report(s.p) != nil })
 	s.terminate("production")
 	s.hasNamedBothClusters()
+	s.hasLogged("starts from this cache anyway. To refuse it, use ")
 	if after := s.readCache(); after != before {
 		s.t.Errorf("the cache has changed from %s to %s", before, after)
 	}
@@ -149,6 +166,7 @@ func (s *lifeStory) replacesForeignCache() {
 	s.awaitCache("laptop")
 	s.terminate("laptop")
 	s.hasNamedBothClusters()
+	s.hasLogged("program can't start from it")
 	if cache := s.readCache(); !strings.Contains(cache, `["`+s.local.URL+`"]`) {
 		s.t.Errorf("the cache doesn't name its new endpoint: %s", cache)
 	}

@@ -28,7 +28,7 @@ func TestConsumerEnds(t *testing.T) {
 		}
 	}
 	t.Run("Python", func(t *testing.T) {
-		try(t, "thread exit_code late_handler closed_thread body delegated task child config config_exit_code config_finally config_handler", pythonProgram, "consumers/ends.py")
+		try(t, "thread exit_code late_handler closed_thread body delegated task child config config_exit_code config_finally config_handler declared", pythonProgram, "consumers/ends.py")
 	})
 	t.Run("JavaScript", func(t *testing.T) { try(t, "exit abort config", scriptProgram, "consumers/ends.mjs") })
 }

@@ -15,7 +15,7 @@ import (
 // If this fails, each worker of gunicorn with gevent and --preload runs its master's loops. It then
 // applies changes that are held back, and keeps a dead master's locks.
 func TestPythonForkWithGevent(t *testing.T) {
-	python := pythonWithGevent(t)
+	python := pythonWith(t, "gevent")
 	node := harness.Start(t, 1).Nodes[0]
 	harness.Await(t, "cluster level 4", func() bool { return node.Status(t).Level >= 4 })
 	output := drive(t, clientProgram(t, []string{"FENCEKV_ADDR=" + node.URL}, []string{python, "-B", "consumers/fork.py"}))
@@ -41,13 +41,13 @@ func TestPythonThreadsComeFromOnePlace(t *testing.T) {
 	}
 }
 
-func pythonWithGevent(t *testing.T) string {
+func pythonWith(t *testing.T, module string) string {
 	t.Helper()
 	for _, program := range []string{"/usr/bin/python3", "python3"} {
-		if exec.Command(program, "-c", "import gevent").Run() == nil {
+		if exec.Command(program, "-c", "import "+module).Run() == nil {
 			return program
 		}
 	}
-	t.Skip("needs gevent: apt-get install python3-gevent")
+	t.Skipf("needs %s: apt-get install python3-%[1]s", module)
 	return ""
 }

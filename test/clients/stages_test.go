@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -67,7 +68,7 @@ func clientProgram(t *testing.T, env, words []string) *exec.Cmd {
 func startProgram(t *testing.T, name string, cmd *exec.Cmd) *consumer {
 	t.Helper()
 	c := &consumer{name: name, cmd: cmd, shown: make(chan string, 100)}
-	var stderr strings.Builder
+	var stderr programLog
 	c.cmd.Stderr = &stderr
 	stdin, err1 := c.cmd.StdinPipe()
 	stdout, err2 := c.cmd.StdoutPipe()
@@ -86,6 +87,24 @@ func startProgram(t *testing.T, name string, cmd *exec.Cmd) *consumer {
 		t.Logf("the log of %s:\n%s", name, &stderr)
 	})
 	return c
+}
+
+// programLog can be read while its program runs.
+type programLog struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *programLog) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(p)
+}
+
+func (l *programLog) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
 }
 
 // withoutSettings returns the environment without the settings of whoever runs the test.

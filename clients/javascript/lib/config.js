@@ -63,11 +63,11 @@ export class Config {
   }
 
   async #begin() {
-    const flaw = this.#cache && (await this.#cache.findFlaw());
-    if (flaw) this.#warn(flaw, "has trouble");
+    const flaw = this.#cache && (await this.#cache.findFlaw(this.#options.strictCache));
+    if (flaw) this.#warn(flaw, "problem with the cache");
     for (let failure; (failure = await this.#askFirst()); ) {
       if (await this.#loadCache()) {
-        this.#warn(failure.error, "starts from its cache");
+        this.#warn(failure.error, "using the cache, because the cluster gave no usable values");
         return;
       }
       if (!this.#retries.delaysRefusal()) {
@@ -106,13 +106,15 @@ export class Config {
         this.#trouble = undefined;
         const offer = news ?? this.#retries.dueOffer();
         const refusal = offer && (await this.#consider(offer));
-        if (refusal?.isNew) this.#warn(refusal.error, `refuses revision ${offer.revision}`);
+        if (refusal?.isNew) {
+          this.#warn(refusal.error, `refused revision ${offer.revision}, keeping older values`);
+        }
         if (endedEarly) await sleep(backoff(failures++, 5000), signal);
       } catch (/** @type {any} */ error) {
         const trouble = error.code ?? error.name;
         if (!polls && trouble !== this.#trouble) {
           this.#trouble = trouble;
-          this.#warn(error, "is cut off, and keeps its values");
+          this.#warn(error, "cut off from the cluster, keeping the current values");
         }
         polls = false;
         await sleep(backoff(failures++, 5000), signal);
@@ -216,7 +218,7 @@ export class Config {
       await this.#use(await this.#check(saved));
       return true;
     } catch (error) {
-      this.#warn(error, "can't start from its cache");
+      this.#warn(error, "can't start from the cache");
       return false;
     }
   }
@@ -228,7 +230,7 @@ export class Config {
       await this.#cache.save(text);
       this.#saved = identity;
     } catch (error) {
-      this.#warn(error, "is not saved");
+      this.#warn(error, "a start during an outage won't have these values");
     }
   }
 
@@ -238,7 +240,7 @@ export class Config {
     const { layers, onError } = this.#options;
     try {
       if (onError) await onError(error);
-      else console.warn(`fencekv: the config of ${layers} ${what}: ${error}`);
+      else console.warn(`fencekv: configuration ${layers}: ${what}: ${error}`);
     } catch (thrown) {
       console.error(`fencekv: onError of the config of ${layers} has failed:`, thrown);
     }

@@ -14,6 +14,8 @@ const CLOSE_PATIENCE_MS = 3000; // enough for an election
 const ONE_REQUEST_CODES = ["not_holder", "request_expired", "request_sealed"];
 // A lock ends soon, and a secret is often replaced soon.
 const REFUSAL_PAUSES_MS = { lock_held: 1000, unauthenticated: 10_000 };
+// It is at most 27 s with its jitter, so that a new right takes effect within 30 s.
+const MAX_REFUSAL_PAUSE_MS = 18_000;
 const EVERY_VALUE_CODES = ["unauthenticated", "forbidden", "cluster_conflict"];
 const MAX_PUT_PAUSE_MS = 5000; // of a report
 
@@ -44,8 +46,8 @@ export class Registration {
     this.#put = put;
     this.#traffic = { ...(isReport ? PATIENT : URGENT) };
     this.#pace = isReport ? REPORT_PACE : urgentPace(Math.min(ttlMs, HORIZON_MS));
-    this.#onError = onError ??
-      ((error) => console.warn(`fencekv: "${key}" may not be listed: ${error.message}`));
+    this.#onError = onError ?? (({ message }) =>
+      console.warn(`fencekv: can't register "${key}" at the moment, still trying: ${message}`));
     const unlisten = onAbort(signal, () => this.close());
     this.#done = this.#run().finally(unlisten);
   }
@@ -98,7 +100,6 @@ export class Registration {
 
   async #run() {
     const { signal } = this.#closed;
-    const [firstMs, mostMs] = this.#traffic.patient ? [30_000, 300_000] : [2000, 30_000];
     for (let refusals = 0; !signal.aborted; ) {
       let pauseMs = 100;
       let pauseEnd = signal;
@@ -111,7 +112,7 @@ export class Registration {
       } catch (/** @type {any} */ error) {
         if (!ONE_REQUEST_CODES.includes(error.code)) {
           this.#report(error);
-          pauseMs = Math.min(firstMs * 1.6 ** refusals++, REFUSAL_PAUSES_MS[error.code] ?? mostMs);
+          pauseMs = refusalPauseMs(error.code, refusals++, this.#traffic.patient);
           if (!EVERY_VALUE_CODES.includes(error.code)) pauseEnd = this.#outdated.signal;
         }
       }
@@ -246,7 +247,16 @@ export class Registration {
   }
 }
 
-function isRefusal(error) {
+/**
+ * Returns the pause after a refused put, before its jitter of up to 50 %.
+ * @param {string} code @param {number} earlierRefusals @param {boolean} isReport
+ */
+export function refusalPauseMs(code, earlierRefusals, isReport) {
+  const mostMs = REFUSAL_PAUSES_MS[code] ?? MAX_REFUSAL_PAUSE_MS;
+  return isReport ? mostMs : Math.min(2000 * 1.6 ** earlierRefusals, mostMs);
+}
+
+export function isRefusal(error) {
   return !isPassing(error) && !ENDPOINT_CODES.includes(error.code);
 }
 

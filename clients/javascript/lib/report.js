@@ -1,7 +1,8 @@
 // What a consumer tells rollouts about itself.
 
+import { errorOf } from "./errors.js";
 import { isOrderlyExit, onExit } from "./exit.js";
-import { Registration } from "./register.js";
+import { isRefusal, Registration } from "./register.js";
 
 // Farewells. Without one, a consumer counts as crashed, but that may have been a deployment.
 export const STOPPED = "the consumer has stopped";
@@ -63,6 +64,23 @@ export class Reporter {
     if (latest === FAILED || (this.#report.reason && !this.hasValues)) return FAILED;
     return (this.#firstFarewell ?? latest) || undefined;
   }
+}
+
+/**
+ * Returns the onError of a report's registration, which says what the trouble means.
+ * @param {(error: any) => unknown} [onError] the program's
+ */
+export function warnOfUnseen(onError) {
+  return (/** @type {any} */ cause) => {
+    const effect = isRefusal(cause)
+      ? "rollouts can't see this program, so they won't notice if it refuses a change or " +
+        "crashes. The cluster refuses its status report"
+      : "rollouts can't see this program until its status report reaches the cluster";
+    const detail = `${effect}: ${cause.message}`;
+    if (!onError) return console.warn(`fencekv: ${detail}`);
+    if (!cause.problem) return onError(cause);
+    return onError(Object.assign(errorOf({ ...cause.problem, detail }, { cause }), cause));
+  };
 }
 
 /**

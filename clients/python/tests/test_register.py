@@ -67,6 +67,18 @@ class Register(Story):
             wait_for(lambda: self.other.tree(self.key))
         self.assertEqual([call.args[0].code for call in on_error.call_args_list], ["forbidden"])
 
+    def test_late_grant_takes_effect_soon(self) -> None:
+        self.other.put(self.key + "/n", "1")
+        self.faults(problem("forbidden", 403, ACQUIRE, times=-1))
+        errors: list[Exception] = []
+        for start, args in (self.kv.register, [self.key, "v"]), (self.kv.config, [self.key + "/"]):
+            with mock.patch("fencekv._register.Registration._sleep") as sleep:
+                with start(*args, on_error=errors.append):
+                    wait_for(lambda: sleep.call_count > 20)
+            self.assertLess(max(call.args[1] for call in sleep.call_args_list), 28)
+        self.assertEqual([type(error) for error in errors], [fencekv.AccessError] * 2)
+        self.assertIn("rollouts can't see this program", str(errors[1]))
+
     @mock.patch("fencekv._follow._GRACE", 5)
     def test_new_cluster(self) -> None:
         prefix, new = self.key + "/", start_cluster()

@@ -124,4 +124,16 @@ def config_handler(end):
         end()
 
 
+def declared(end):
+    trees = follow()
+    next(trees)
+    if end is crash:
+        trees.close(failed=True)
+        crash()
+    try:
+        sys.exit(1)
+    except SystemExit:  # as in a shutdown hook of Celery
+        trees.close(failed=False)
+
+
 globals()[sys.argv[1]](globals()[sys.argv[2]])

@@ -39,9 +39,9 @@ class AsyncConfig(Generic[_T]):
             raise RuntimeError("this config has not started\nUse it with async with.")
         return self._blocking.current
 
-    async def close(self) -> None:
+    async def close(self, *, failed: bool | None = None) -> None:
         """Stop following before the block ends, like Config.close."""
-        self._end(_exit.is_caller_orderly())
+        self._end(_exit.is_caller_orderly(failed))
         if self._following:
             await self._following.finish()
 

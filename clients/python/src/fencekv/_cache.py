@@ -15,6 +15,10 @@ _MAX_SIZE = 64 << 20  # as for a response
 _HOST_AND_PORT = re.compile(r"https?://(.+?)\.?(?::80|:443|(:\d+))?/?")
 
 
+class _OtherEndpoints(OSError):
+    """The cache was written for none of the program's endpoints."""
+
+
 class Cache:
     """Holds a response of the store as text, so that no number is rounded.
 
@@ -36,7 +40,16 @@ class Cache:
                 self._check(self._read(), checks_origin=True)
             return None
         except OSError as error:
-            return OSError(f"the cache {self._path} is not fit for an outage: {error}")
+            if isinstance(error, _OtherEndpoints) and not self._strict:
+                return OSError(
+                    f"the cache {self._path} may be from another cluster: {error}. If the cluster "
+                    "gives no usable values, the program starts from this cache anyway. "
+                    "To refuse it, use strict_cache=True"
+                )
+            return OSError(
+                f"the cache {self._path} is not fit for an outage, because the program can't "
+                f"start from it: {error}"
+            )
 
     def load(self) -> bytes | None:
         """Return the response, or None if there is no file. Raise OSError if it is unusable."""
@@ -86,7 +99,9 @@ class Cache:
     def _check_origin(self, saved: list[str]) -> None:
         if saved and set(map(_address, saved)).isdisjoint(map(_address, self._endpoints)):
             own = ",".join(self._endpoints)
-            raise OSError(f"it was written for {','.join(saved)}, but this program uses {own}")
+            raise _OtherEndpoints(
+                f"it was written for {','.join(saved)}, but this program uses {own}"
+            )
 
     def _write(self, text: bytes) -> None:
         if os.path.exists(self._path) and not os.path.isfile(self._path):  # such as /dev/null

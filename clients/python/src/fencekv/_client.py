@@ -432,6 +432,26 @@ class Client(Writer):
             store_id = self._caller.nodes.latest_store()
         return Watch(self._caller, prefix, after, store_id or "")
 
+    @overload
+    def follow(
+        self,
+        prefix: str,
+        *,
+        keep_leased: bool = False,
+        report: Callable[[Tree], object],
+        name: str | None = None,
+    ) -> Consumer: ...
+
+    @overload
+    def follow(
+        self,
+        prefix: str,
+        *,
+        keep_leased: bool = False,
+        report: Callable[[Tree], object] | None = None,
+        name: str | None = None,
+    ) -> Generator[Tree, None, None]: ...
+
     def follow(
         self,
         prefix: str,

@@ -88,13 +88,17 @@ class Config(Generic[_T]):
         value: _T = follower.read()
         return value
 
-    def close(self) -> None:
+    def close(self, *, failed: bool | None = None) -> None:
         """Stop following in this process, and wait up to 3 s to tell rollouts.
 
-        Any thread or signal handler may call this, and the program's exit does. While a failure is
-        being handled, as in a finally clause, it counts as a crash.
+        Any thread or signal handler may call this, and the program's exit does.
+
+        Args:
+            failed: False reports an orderly stop, and True a crash. By default it is a crash while
+                a failure is being handled, as in a finally clause. Pass False in a shutdown hook,
+                because Celery and others run those while they handle an exception of their own.
         """
-        self._end(_exit.is_caller_orderly())
+        self._end(_exit.is_caller_orderly(failed))
 
     def __enter__(self) -> Config[_T]:
         return self
@@ -156,12 +160,12 @@ class _Follower:
         """Get the first value from the store, or else from the cache."""
         try:
             if self._options.cache and (flaw := self._options.cache.find_flaw()):
-                self._warn(flaw, "has trouble")
+                self._warn(flaw, "problem with the cache")
             while error := self._ask_first():
                 if getattr(error, "code", "") == "invalid_request":
                     raise error
                 if self._load_cache():
-                    self._warn(error, "starts from its cache")
+                    self._warn(error, "using the cache, because the cluster gave no usable values")
                     break
                 if not self._retries.delays_refusal():
                     self._report_first_failure()
@@ -231,7 +235,7 @@ class _Follower:
                 self._readable_at = 0
                 if not isinstance(error, Failure) and _kind_of(error) != self._trouble:
                     self._trouble = _kind_of(error)
-                    self._warn(error, "is cut off, and keeps its values")
+                    self._warn(error, "cut off from the cluster, keeping the current values")
                 polls = False
                 _cancel.sleep(next(pauses))
                 continue
@@ -246,7 +250,7 @@ class _Follower:
                 known = self._refused
                 refusal = self._consider(offer)
                 if refusal and self._refused != known:
-                    self._warn(refusal, f"refuses revision {offer.revision}")
+                    self._warn(refusal, f"refused revision {offer.revision}, keeping older values")
             self._readable_at = 0
 
     def _consider(self, offer: Offer) -> Exception | None:
@@ -353,7 +357,7 @@ class _Follower:
                 return False
             self._use(self._check(response), digest)
         except Exception as error:
-            self._warn(error, "can't start from its cache")
+            self._warn(error, "can't start from the cache")
             return False
         self._settled = self._current
         return True
@@ -365,12 +369,12 @@ class _Follower:
             self._options.cache.save(offer.response)
             self._saved = offer.digest
         except OSError as error:
-            self._warn(error, "is not saved")
+            self._warn(error, "a start during an outage won't have these values")
 
     def _warn(self, error: Exception, what: str = "") -> None:
         layers = self._options.layers
         if not self._options.on_error:
-            _log.warning("the config of %r %s: %s: %s", layers, what, type(error).__name__, error)
+            _log.warning("configuration %r: %s: %s: %s", layers, what, type(error).__name__, error)
         try:
             self._call(self._options.on_error, error)
         except Exception:

@@ -49,8 +49,9 @@ class Consumer(Generator[Tree, None, None]):
     def throw(self, *error: Any) -> Tree:
         return self._trees.throw(*error)
 
-    def close(self) -> None:
-        self._end(_exit.is_caller_orderly())
+    def close(self, *, failed: bool | None = None) -> None:
+        """End the loop. failed works as in Config.close."""
+        self._end(_exit.is_caller_orderly(failed))
 
     def _end(self, orderly: bool) -> None:
         self._loop.stop(orderly)
@@ -151,7 +152,7 @@ class Loop:
             raise _Stopped
         if os.getpid() != self._pid:  # it would get what only the parent is admitted to
             prefix = self._reporter.prefixes[0]
-            _log.warning("the follow of %r ends in a forked child; call follow there", prefix)
+            _log.warning("a forked child can't keep following %r. Call follow in the child", prefix)
             raise _Stopped
 
 
@@ -191,7 +192,8 @@ class _Admission:
             view = known.result() if known else self._ask(tree, [])
         except Error as error:
             if not self._failing:
-                _log.warning("the follow of %r is cut off: %s", self._query["prefix"], error)
+                prefix = self._query["prefix"]
+                _log.warning("the follower of %r is cut off from the cluster: %s", prefix, error)
             self._failing = True
             self._ask_later(tree, [], next(self._pauses))
             return None

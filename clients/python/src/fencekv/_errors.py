@@ -58,6 +58,7 @@ class RefusedError(Error):
     """The store refused the call. `code` says why, and `problem` is the node's whole response."""
 
     _advice = "The page /problems/{code} of any node says what to do."
+    _effect = ""  # begins the text, if the program has not made the call itself
 
     def __init__(self, problem: dict[str, Any]) -> None:
         super().__init__(problem)
@@ -66,7 +67,8 @@ class RefusedError(Error):
 
     def __str__(self) -> str:
         outcome = "applied earlier, but now refused" if "applied" in self.problem else "not applied"
-        return f"{outcome}: {describe(self.problem)}\n{self._advice.format(code=self.code)}"
+        advice = self._advice.format(code=self.code)
+        return f"{self._effect}{outcome}: {describe(self.problem)}\n{advice}"
 
 
 class TokenError(RefusedError):

@@ -26,8 +26,13 @@ def is_orderly(error: BaseException | None) -> bool:
     return error is None or isinstance(error, _INTERRUPTIONS)
 
 
-def is_caller_orderly() -> bool:
-    """Report False if the caller cleans up after a failure, as in a finally clause."""
+def is_caller_orderly(failed: bool | None = None) -> bool:
+    """Report False if the caller cleans up after a failure, as in a finally clause.
+
+    If the caller has said whether it has failed, that decides.
+    """
+    if failed is not None:
+        return not failed
     if is_orderly(sys.exc_info()[1]):
         return True
     # A signal handler also sees the exception of whatever code it has interrupted.

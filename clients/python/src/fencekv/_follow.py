@@ -166,7 +166,7 @@ def _read_patiently(read: Callable[[str], _T], prefix: str) -> _T:
             return read(prefix)
         except (UnavailableError, CompactedError) as error:
             if not warned:
-                _log.warning("the follow of %r is cut off and retries: %s", prefix, error)
+                _log.warning("the follower of %r is cut off from the cluster: %s", prefix, error)
             warned = True
             _cancel.sleep(next(pauses))
 

@@ -23,7 +23,7 @@ from ._files import Lane
 from ._hedge import TICK, Hedge
 from ._lease import release_call, send_renewal
 from ._nodes import Answer, Call, Failure, Moment, Skipped
-from ._traffic import Copy
+from ._traffic import MAX_REFUSAL_PAUSE, Copy
 from ._turns import Turns
 
 _log = logging.getLogger("fencekv")
@@ -47,7 +47,7 @@ class Registration:
     """
 
     _max_horizon: float = _HORIZON
-    _refusal_pauses = 2, 30  # the first and the longest
+    _refusal_pauses = 2, MAX_REFUSAL_PAUSE  # the first and the longest
 
     def __init__(
         self,
@@ -219,9 +219,12 @@ class Registration:
             if self._on_error:
                 self._on_error(error)
             else:
-                _log.warning("%r may not be listed, and is retried: %s", self.key, error)
+                _log.warning("%s: %s", self._describe_effect(error), error)
         except Exception:
             _log.exception("on_error of %r has failed", self)
+
+    def _describe_effect(self, error: Error) -> str:
+        return f"can't register {self.key!r} at the moment, still trying"
 
     def _sleep(self, since: Moment, seconds: float, is_wanted: Callable[[], bool]) -> None:
         while is_wanted() and (left := seconds - since.elapsed()) > 0:

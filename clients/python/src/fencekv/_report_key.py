@@ -10,13 +10,18 @@ from functools import partial
 
 from . import _cancel, _clock, _traffic
 from ._caller import Caller, new_request
-from ._errors import Error
+from ._errors import Error, RefusedError
 from ._hedge import PatientHedge
 from ._nodes import Answer, Call, Failure
 from ._register import Registration, Send, is_refusal
 from ._turns import Turns
 
 _PUT_TIMEOUT = 3  # for so long, a consumer waits for the put of a pressing report
+
+_UNSEEN = (
+    "rollouts can't see this program, so they won't notice if it refuses a change or crashes. "
+    "The cluster refuses its status report"
+)
 
 
 class ReportKey(Registration):
@@ -26,7 +31,7 @@ class ReportKey(Registration):
     """
 
     _max_horizon = _traffic.REPORT_TTL
-    _refusal_pauses = _traffic.REPORT_REFUSAL_PAUSES
+    _refusal_pauses = _traffic.MAX_REFUSAL_PAUSE, _traffic.MAX_REFUSAL_PAUSE
 
     def __init__(
         self,
@@ -70,6 +75,16 @@ class ReportKey(Registration):
         super()._wake_thread()
         if hedge := self._hedge:
             hedge.wake()
+
+    def _describe_effect(self, error: Error) -> str:
+        if isinstance(error, RefusedError):
+            return _UNSEEN
+        return "rollouts can't see this program until its status report reaches the cluster"
+
+    def _report(self, trouble: str, error: Error) -> None:
+        if self._on_error and isinstance(error, RefusedError):  # on_error gets only the exception
+            error._effect = _UNSEEN + ": "
+        super()._report(trouble, error)
 
     def _remove(self, granted: Answer) -> None:
         # The delete needs the token below cluster level 3. From then on, the token may be stale.

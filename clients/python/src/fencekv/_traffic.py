@@ -24,7 +24,9 @@ REPORT_TTL = 15  # it is renewed after a third of that
 REPORT_COPY_AFTER = 1.5  # then one more node gets a copy
 REPORT_LAST_CHANCES = 7, 13.5  # after a confirmed send: before it is overdue, and before it expires
 REPORT_FAULT_PAUSES = 0.1, 5  # the first and the longest pause after a failed put
-REPORT_REFUSAL_PAUSES = 30, 300
+
+# After a refused put. It is at most 27 s with its jitter, so a new right takes effect within 30 s.
+MAX_REFUSAL_PAUSE = 18
 
 _FIRST_PAUSE, _MAX_PAUSE = 1, 5  # of the backoff
 _TOKENS, _TOKEN_EVERY = 4, 15  # of the budget

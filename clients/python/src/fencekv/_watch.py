@@ -58,7 +58,7 @@ class Watch:
                     raise final_error(cause) from cause.__cause__
                 if (failures := failures + 1) == len(endpoints) + 1:
                     _log.warning(
-                        "the watch of %r is cut off and retries: %s", self._prefix, failure
+                        "the watch of %r is cut off from the cluster: %s", self._prefix, failure
                     )
                 if not isinstance(failure, Skipped):
                     time.sleep(next(pauses))

@@ -2,6 +2,7 @@ package follow
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -51,8 +52,12 @@ func (f *ConsumerFlags) warnOfFlawedCache(a *cli.App) {
 	if info, err := os.Stat(f.Cache); err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
 		return
 	}
-	if _, _, err := f.readCache(a, true); err != nil {
-		cli.Notef(a, "fencekv: warning: the cache is not fit for an outage: %v\n", err)
+	flaw := cacheorigin.FindFlaw(f.Cache, f.strictCache, "--strict-cache", func(checksOrigin bool) error {
+		_, _, err := f.readCache(a, checksOrigin)
+		return err
+	})
+	if flaw != nil {
+		cli.Notef(a, "fencekv: warning: %v\n", flaw)
 	}
 }
 
@@ -60,8 +65,11 @@ func (f *ConsumerFlags) warnOfFlawedCache(a *cli.App) {
 // expire count as missing, so they get time to return when the store does.
 func (f *ConsumerFlags) LoadCache(a *cli.App) (*client.Tree, string, error) {
 	t, at, err := f.readCache(a, f.strictCache)
-	if err != nil {
+	if _, namesFile := errors.AsType[*os.PathError](err); namesFile {
 		return nil, "", err
+	}
+	if err != nil {
+		return nil, "", fmt.Errorf("%s: %w", f.Cache, err)
 	}
 	for key, k := range t.Keys {
 		k.Missing = k.Leased
@@ -73,26 +81,25 @@ func (f *ConsumerFlags) LoadCache(a *cli.App) (*client.Tree, string, error) {
 
 // readCache returns the tree as it was saved, and when that was.
 func (f *ConsumerFlags) readCache(a *cli.App, checksOrigin bool) (*client.Tree, string, error) {
-	path := f.Cache
-	text, err := os.ReadFile(path)
+	text, err := os.ReadFile(f.Cache)
 	if err != nil {
 		return nil, "", err
 	}
 	var c treeCache
 	if err := json.Unmarshal(text, &c); err != nil {
-		return nil, "", fmt.Errorf("%s: %w", path, err)
+		return nil, "", fmt.Errorf("it is damaged: %w", err)
 	}
 	if c.Prefix != strings.Join(f.Prefix, "\n") {
-		return nil, "", fmt.Errorf("%s has the values of another prefix, %q", path, c.Prefix)
+		return nil, "", fmt.Errorf("it has the values of another prefix, %q", c.Prefix)
 	}
 	if err := cacheorigin.Check(c.Endpoints, a.Flags.Endpoints); err != nil && checksOrigin {
-		return nil, "", fmt.Errorf("%s: %w", path, err)
+		return nil, "", err
 	}
 	t := &client.Tree{Revision: c.Revision, StoreID: c.StoreID, Held: c.Held, Keys: map[string]client.TreeKey{}}
 	for key, v := range c.Keys {
 		value, err := v.Bytes()
 		if err != nil {
-			return nil, "", fmt.Errorf("%s: value of %s %w", path, key, err)
+			return nil, "", fmt.Errorf("the value of %s %w", key, err)
 		}
 		t.Keys[key] = client.TreeKey{Value: value, ContentType: v.ContentType, Kind: v.Kind, Leased: v.Leased, Missing: v.Missing}
 	}

@@ -16,7 +16,8 @@ func (f *ConsumerFlags) NewReporter(a *cli.App, c *cli.Caller, program string) *
 	f.reporter = c.NewReporter(client.ReporterOptions{
 		Prefixes: f.Prefix, Stages: true, Name: cmp.Or(f.name, program+" "+cli.DefaultHolder(a)),
 		OnError: func(err error) {
-			cli.Notef(a, "fencekv: rollouts don't see this instance, because it can't report under %s%s: %v\n", wire.RolloutPrefix, f.Prefix.Top(), err)
+			cli.Notef(a, "fencekv: rollouts don't see this instance, so they won't notice if it refuses a change or crashes. "+
+				"The cluster refuses its status report under %s%s: %v\n", wire.RolloutPrefix, f.Prefix.Top(), err)
 		},
 	})
 	return f.reporter

@@ -22,7 +22,8 @@ final class Admission {
     this.caller = caller.as(Traffic.PATIENT);
     this.prefix = prefix;
     this.consumer = consumer;
-    this.trouble = new Trouble("the follow of " + Json.quote(prefix) + " is cut off and retries");
+    this.trouble = new Trouble(
+        "the follower of " + Json.quote(prefix) + " is cut off from the cluster, still trying");
   }
 
   /** Returns the view of the store's newest tree, unless there is no news about that. */

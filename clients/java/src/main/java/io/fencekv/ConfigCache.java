@@ -47,11 +47,24 @@ final class ConfigCache {
   Optional<String> findFlaw() {
     try {
       if (file != null && Files.isRegularFile(file) && Files.size(file) > 0) {
-        parse(true);
+        parse(strict);
+        return findOtherOrigin();
       }
       return Optional.empty();
     } catch (IOException e) {
-      return Optional.of("the cache " + file + " is not fit for an outage: " + e);
+      return Optional.of("the cache " + file
+          + " is not fit for an outage, because the program can't start from it: " + e);
+    }
+  }
+
+  private Optional<String> findOtherOrigin() {
+    try {
+      parse(true);
+      return Optional.empty();
+    } catch (IOException e) {
+      return Optional.of("the cache " + file + " may be from another cluster: " + Text.reason(e)
+          + ". If the cluster gives no usable values, the program starts from this cache anyway. "
+          + "To refuse it, use withStrictCache(), or fencekv.strict-cache in Spring Boot");
     }
   }
 
@@ -90,7 +103,8 @@ final class ConfigCache {
       failing = false;
     } catch (IOException e) {
       if (!failing) {
-        Log.warn("the cache " + file + " can't be written: " + e);
+        Log.warn("the cache " + file + " can't be written, so a start during an outage won't "
+            + "have these values: " + e);
       }
       failing = true;
     }

@@ -104,6 +104,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
         ready = true;
         if (options.hasManualReady()) { // frameworks drop what is logged early in their startup
           cacheFlaw.ifPresent(Log::warn);
+          reporter.repeatWarning();
         }
         reporter.markStarted();
         recordResult();
@@ -168,7 +169,8 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
       why.addSuppressed(e);
     }
     if (!values.isEmpty()) {
-      Log.warn("the configuration comes from the cache " + options.cache());
+      Log.warn("the configuration comes from the cache " + options.cache()
+          + ", because the cluster gave no usable values");
     } else if (newest != null && isEmptyReplacement(newest)) { // the cache has failed its check
       storeOfValues = "";
       receive(newest);

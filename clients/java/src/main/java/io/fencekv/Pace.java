@@ -11,6 +11,8 @@ final class Pace {
   private static final long REPORT_COPY_AFTER = 1500;
   // At these times after a renewal, one try skips the backoff: before overdue, and before expiry.
   private static final List<Long> LAST_CALLS = List.of(7000L, 13_500L);
+  // It is at most 27 s with its jitter, so that a new right takes effect within 30 s.
+  private static final long MAX_REFUSAL_PAUSE = 18_000;
 
   private final Platform platform;
   private final Traffic traffic;
@@ -64,7 +66,7 @@ final class Pace {
   }
 
   Backoff refusalPauses() {
-    return isPatient() ? new Backoff(30_000, 300_000) : new Backoff(2000, 30_000);
+    return new Backoff(isPatient() ? MAX_REFUSAL_PAUSE : 2000, MAX_REFUSAL_PAUSE);
   }
 
   /** Notes when the put or renewal was sent that the store has just confirmed. */

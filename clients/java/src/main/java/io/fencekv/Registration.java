@@ -24,6 +24,8 @@ public final class Registration implements AutoCloseable {
       Set.of("not_holder", "request_expired", "request_sealed");
   private static final Set<String> ABOUT_EVERY_VALUE =
       Set.of("unauthenticated", "forbidden", "cluster_conflict");
+  static final String UNSEEN = "rollouts can't see this program, so they won't notice if "
+      + "it refuses a change or crashes. It keeps trying to send its status report";
 
   private final Caller caller;
   private final Platform platform;
@@ -47,7 +49,8 @@ public final class Registration implements AutoCloseable {
     this.platform = caller.platform();
     this.key = keyFor(name, value);
     this.pace = pace;
-    this.trouble = new Trouble(Json.quote(key) + " may not be listed, and is retried");
+    this.trouble = new Trouble(pace.isPatient() ? UNSEEN
+        : "can't register " + Json.quote(key) + " at the moment, still trying");
     this.ttl = ttl;
     this.wanted = Text.utf8(value);
   }

@@ -91,6 +91,18 @@ final class Reporter {
     }
   }
 
+  /** Logs again why rollouts can't see the program, if that is still so. */
+  void repeatWarning() {
+    lock.lock();
+    try {
+      if (registration != null) {
+        registration.problem().ifPresent(problem -> Log.warn(Registration.UNSEEN, problem));
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+
   void close() {
     lock.lock();
     try {

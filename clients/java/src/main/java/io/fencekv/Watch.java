@@ -36,7 +36,8 @@ public final class Watch implements Iterable<Event>, AutoCloseable {
     this.platform = caller.platform();
     this.tasks = tasks;
     this.prefix = prefix;
-    this.trouble = new Trouble("the watch of " + Json.quote(prefix) + " is cut off and retries");
+    this.trouble = new Trouble(
+        "the watch of " + Json.quote(prefix) + " is cut off from the cluster, still trying");
     this.position = Objects.requireNonNull(after, "after");
     this.endpoint = caller.routes().home();
     tasks.add(this, this::close);

@@ -47,6 +47,17 @@ class TrafficTest extends Story {
   }
 
   @Test
+  void lateGrantTakesEffectSoon() {
+    for (Pace pace : List.of(Pace.ofReport(platform), Pace.urgent(platform, 4500))) {
+      Backoff pauses = pace.refusalPauses();
+      for (int i = 0; i < 100; i++) {
+        long pause = pauses.next();
+        assertTrue(pause < 28_000, pause + " ms");
+      }
+    }
+  }
+
+  @Test
   void slowReadOfAFollowerKeepsItsConnection() throws Exception {
     try (Fencekv instance = gate.client().timeout(USUAL_TIMEOUT).build(platform)) {
       giveUpOnRead(instance);
