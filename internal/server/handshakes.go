@@ -30,6 +30,8 @@ const (
 	pausePerStall = 2
 	// maxOwed limits how long a stall is remembered.
 	maxOwed = 10 * maxPause
+	// maxOverdue limits how many overdue turns begin at once, and so how long Raft can wait behind them.
+	maxOverdue = 25 * maxPause
 )
 
 var (
@@ -43,18 +45,24 @@ var (
 // Each processor serves one turn at a time. A turn lasts from the complete hello of the client until the
 // node begins to send its own. That is only computing, so slow and silent clients keep nobody waiting.
 // After each turn the processor gives way to other work, see pause. handshakeQueue says whose turn is next.
+//
+// On a saturated node, a turn and its pause also wait behind every request that is ready to run. So the clock keeps
+// a floor: while hellos wait, a turn begins in each interval, even if no processor is idle.
 type handshakes struct {
 	// Replace these before the first turn.
 	onOverload func()                    // a client has waited long, and in vain
 	yield      func(limit time.Duration) // socket.Yield
 	cpuTime    func() time.Duration      // of the process
+	interval   time.Duration
 
 	results *prometheus.CounterVec
 
 	mu    sync.Mutex // guards the fields below
-	idle  int        // processors without a turn or a pause
+	idle  int        // processors without a turn or a pause; negative after overdue turns
 	queue handshakeQueue
 	owed  time.Duration // pauses that are still to be made
+	due   time.Time     // of the next turn, at the latest
+	alarm *time.Timer   // for due; nil until a hello has to wait
 }
 
 // turn is the right to compute one handshake.
@@ -66,6 +74,7 @@ type turn struct {
 func newHandshakes() *handshakes {
 	h := &handshakes{
 		onOverload: func() {}, yield: socket.Yield, cpuTime: platform.CPUTime, idle: runtime.GOMAXPROCS(0),
+		interval: maxPause / time.Duration(runtime.GOMAXPROCS(0)),
 		results: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "fencekv_handshakes_total", Help: "TLS handshakes of clients that the node has begun, or has dropped because the client had left or waited too long.",
 		}, []string{"result"}),
@@ -108,6 +117,9 @@ func limitingHandshakes(config *tls.Config) *tls.Config {
 func (h *handshakes) begin(from origin, hasHungUp func() bool) (*turn, error) {
 	w := &hello{arrived: time.Now(), hasHungUp: hasHungUp, decided: make(chan error, 1)}
 	h.mu.Lock()
+	if h.queue.waiting == 0 && h.due.Before(w.arrived) { // a time without hellos earns no turns
+		h.due = w.arrived
+	}
 	h.queue.add(w, from)
 	h.startTurns()
 	h.mu.Unlock()
@@ -156,19 +168,39 @@ func (h *handshakes) pause(stalled time.Duration) {
 	h.yield(maxPause - sleep)
 }
 
-// startTurns gives the idle processors to waiting hellos. It needs h.mu.
+// startTurns gives the idle processors to waiting hellos, and begins the turns that are overdue. It needs h.mu.
 func (h *handshakes) startTurns() {
-	for h.idle > 0 && h.queue.waiting > 0 {
+	now := time.Now()
+	for h.queue.waiting > 0 {
+		overdue := now.Sub(h.due)
+		if h.idle <= 0 && overdue < 0 {
+			h.startTurnsAfter(-overdue)
+			return
+		}
 		w := h.queue.next()
 		if w.hasHungUp() {
 			h.drop(w, errHungUp, "left")
 			continue
 		}
 		h.idle--
+		h.due = now.Add(h.interval - min(max(overdue, 0), maxOverdue))
 		h.queue.serve(w)
 		h.results.WithLabelValues("begun").Inc()
 		w.decided <- nil
 	}
+}
+
+// startTurnsAfter sets the alarm. It needs h.mu.
+func (h *handshakes) startTurnsAfter(wait time.Duration) {
+	if h.alarm != nil {
+		h.alarm.Reset(wait)
+		return
+	}
+	h.alarm = time.AfterFunc(wait, func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.startTurns()
+	})
 }
 
 func (h *handshakes) expire(w *hello) {

@@ -33,7 +33,7 @@ type handshakeWorld struct {
 // newHandshakeWorld returns an idle node. On a busy one, other work is always ready to run.
 func newHandshakeWorld(processors int, busy bool) *handshakeWorld {
 	w := &handshakeWorld{handshakes: newHandshakes()}
-	w.idle = processors
+	w.idle, w.interval = processors, maxPause/time.Duration(processors)
 	w.onOverload = func() { w.overloads.Add(1) }
 	w.cpuTime = func() time.Duration { return time.Duration(w.computed.Load()) }
 	w.yield = func(limit time.Duration) {
@@ -97,9 +97,9 @@ func TestHandshakesFollowTheLoad(t *testing.T) {
 	}{
 		{"idle", 1, false, 0, handshakeCost},
 		{"four idle processors", 4, false, 0, handshakeCost / 4},
-		{"other work in the node", 1, true, 0, handshakeCost + maxPause},
+		{"other work in the node", 1, true, 0, maxPause},
 		{"other processes", 1, false, time.Millisecond, handshakeCost + 3*time.Millisecond},
-		{"both", 1, true, 7 * time.Millisecond, handshakeCost + 7*time.Millisecond + maxPause},
+		{"both", 1, true, 7 * time.Millisecond, maxPause},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newHandshakeWorld(c.processors, c.busy)
@@ -116,6 +116,22 @@ func TestHandshakesFollowTheLoad(t *testing.T) {
 			time.Sleep(maxPause)
 		})
 	}
+}
+
+// If this fails, requests on open connections keep out the clients that open one for each call, such as curl.
+func TestHandshakesKeepTheirFloor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const runQueue = 70 * time.Millisecond // behind which each pause waits
+		w := newHandshakeWorld(2, true)
+		w.yield = func(limit time.Duration) { time.Sleep(limit + runQueue) }
+		served, stop := w.flood(time.Millisecond, time.Minute, func(int) origin { return host(0) })
+		time.Sleep(3 * time.Second)
+		if rate := served.Load() / 3; rate < 199 || rate > 205 {
+			t.Errorf("two busy processors served %d handshakes a second, want 200", rate)
+		}
+		stop()
+		time.Sleep(runQueue)
+	})
 }
 
 // If this fails, a fleet that reconnects keeps out a probe, a proxy or a single client.
