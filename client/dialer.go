@@ -11,14 +11,14 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/fencekv/fencekv/internal/sys/lookup"
 )
 
 const (
 	// maxAddresses is how many addresses of one name are used.
 	maxAddresses  = 32
 	lookupTimeout = 3 * time.Second
-	// dialNextAfter is how long a connection may take before the next address is tried, too.
-	dialNextAfter = 300 * time.Millisecond
 )
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
@@ -102,7 +102,7 @@ func (d *dialer) dial(ctx context.Context, dial dialFunc, t target, network, add
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}
 	first := t.address % len(hosts)
-	return dialFirst(ctx, dial, network, slices.Concat(hosts[first:], hosts[:first]), port)
+	return lookup.DialFirst(ctx, dial, network, slices.Concat(hosts[first:], hosts[:first]), port)
 }
 
 // resolve returns the addresses of host. Known ones keep their order, because many DNS servers shuffle
@@ -125,44 +125,6 @@ func (d *dialer) resolve(ctx context.Context, url, host string) ([]string, error
 	d.addresses[url] = hosts
 	d.endpoints.setAddresses(url, len(hosts))
 	return hosts, nil
-}
-
-// dialFirst returns the first connection that one of hosts accepts. It begins with the first host, and
-// adds the next one whenever one fails or is slow, for example because this network has no IPv6.
-func dialFirst(ctx context.Context, dial dialFunc, network string, hosts []string, port string) (net.Conn, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	returned := make(chan struct{})
-	defer close(returned)
-	defer cancel()
-	conns, errs := make(chan net.Conn), make(chan error, len(hosts))
-	var firstErr error
-	for started, failed := 0, 0; failed < len(hosts); {
-		var slow <-chan time.Time
-		if started < len(hosts) {
-			address := net.JoinHostPort(hosts[started], port)
-			started, slow = started+1, time.After(dialNextAfter)
-			go func() {
-				conn, err := dial(ctx, network, address)
-				if err != nil {
-					errs <- err
-					return
-				}
-				select {
-				case conns <- conn:
-				case <-returned:
-					conn.Close()
-				}
-			}()
-		}
-		select {
-		case conn := <-conns:
-			return conn, nil
-		case err := <-errs:
-			failed, firstErr = failed+1, cmp.Or(firstErr, err)
-		case <-slow:
-		}
-	}
-	return nil, firstErr
 }
 
 // hasName reports whether the host of endpoint is a name, and not an IP address.

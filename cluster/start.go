@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/fencekv/fencekv/cluster/internal/discovery"
 	"github.com/fencekv/fencekv/cluster/internal/lifetime"
 	"github.com/fencekv/fencekv/cluster/internal/measure"
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
@@ -88,6 +89,8 @@ func (n *Node) begin(form func(*formation) error) {
 	n.life.Run(n.rivals.Run)
 	n.life.Run(n.rivals.WatchMembers)
 	n.life.Run(n.voterURLs.Run)
+	names := &discovery.Names{Life: n.life, Members: n.members, Peers: n.peers, LookUp: n.cfg.Port.LookUp, Log: n.log, Troubles: n.troubles}
+	n.life.Run(names.Run)
 	n.life.Run(func() { n.clock.run(n.life) })
 	n.life.Run(n.members.WatchLog)
 	n.life.Run(func() {

@@ -22,6 +22,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/internal/certs"
+	"github.com/fencekv/fencekv/internal/sys/lookup"
 	"github.com/fencekv/fencekv/internal/sys/socket"
 )
 
@@ -65,6 +66,7 @@ type Node interface {
 // it is for.
 type Port struct {
 	cfg      Config
+	names    *lookup.Resolver // nil on a simulated network
 	tls      *tls.Config
 	listener net.Listener
 	address  net.Addr
@@ -90,7 +92,9 @@ func Listen(cfg Config) (*Port, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
 	}
+	var names *lookup.Resolver
 	if cfg.Dial == nil {
+		names = lookup.New(net.DefaultResolver.LookupHost)
 		cfg.Dial = new(net.Dialer).DialContext
 	}
 	if cfg.Issued == nil {
@@ -108,7 +112,7 @@ func Listen(cfg Config) (*Port, error) {
 		return nil, fmt.Errorf("listen for nodes: %w", err)
 	}
 	p := &Port{
-		cfg: cfg, tls: secure, listener: listener, address: listener.Addr(),
+		cfg: cfg, names: names, tls: secure, listener: listener, address: listener.Addr(),
 		streams: make(chan net.Conn), arriving: handshakes{members: make(map[netip.Addr]bool)},
 		conns: make(map[net.Conn]struct{}), closed: make(chan struct{}), hungUp: make(chan raft.ServerID, maxHangUps),
 		onPulse: func(raft.ServerID) {},
@@ -330,7 +334,7 @@ func (p *Port) dial(ctx context.Context, protocol, address string, want raft.Ser
 		case <-ctx.Done():
 		}
 	}()
-	conn, err := p.cfg.Dial(ctx, "tcp", address)
+	conn, err := p.connect(ctx, address)
 	if err != nil {
 		return nil, err
 	}

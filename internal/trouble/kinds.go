@@ -51,6 +51,10 @@ var (
 		"loopback-name", "no other machine can reach this node, because the name in --http or --raft is a loopback address here; see /etc/hosts",
 		"Give the name this machine's network address in /etc/hosts, and restart the node.", hclog.Warn, 0,
 	}
+	DNS = Kind{
+		"dns", "the lookup of a member's name is slow or fails, so its last known addresses stay in use",
+		"Check the name and this machine's name servers. Don't restart the node until then, because it would forget those addresses.", hclog.Warn, 30 * time.Second,
+	}
 	Snapshot = Kind{
 		"snapshot", "no snapshot taken: the log grows until there is one",
 		"Check the space and permissions of the data directory.", hclog.Error, 0,
@@ -120,7 +124,7 @@ var (
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	return []Kind{Connections, Handshakes, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, Snapshot, Backup, Unrestored, FreeSpace, DiskFull, Memory, CatchUp, Expiry, Certificate, AuditLog, AuditGap, Profiles, Logins, Issuer, SignOn, NameClaim}
+	return []Kind{Connections, Handshakes, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, DNS, Snapshot, Backup, Unrestored, FreeSpace, DiskFull, Memory, CatchUp, Expiry, Certificate, AuditLog, AuditGap, Profiles, Logins, Issuer, SignOn, NameClaim}
 }
 
 // IsSplit reports whether the named kind means that there are two clusters in the place of one.
