@@ -93,6 +93,40 @@ func useCaches(d *desk) {
 	d.same("the rendered file", d.read("app.conf"), d.read("render.out"))
 }
 
+func printFromStrictCache(file string) []string {
+	return []string{"exec", "--prefix", "app/", "--cache", file, "--strict-cache", "--", "printenv", "COLOR"}
+}
+
+// writeCacheOrigins leaves two caches that name their endpoints. Only one has the endpoint of its later user.
+func writeCacheOrigins(d *desk) {
+	d.start()
+	d.fencekv("put", "app/color", "red")
+	d.fencekv(printFromStrictCache("foreign.cache")...)
+	d.write("endpoint", d.node.Endpoint())
+	d.env = append(d.env, "FENCEKV_ADDR="+d.node.Endpoint()+","+noCluster)
+	d.fencekv(printFromStrictCache("own.cache")...)
+}
+
+// useCacheOrigins has no cluster.
+func useCacheOrigins(d *desk) {
+	offline := func(file string) []string {
+		return append([]string{"--timeout", "100ms"}, printFromStrictCache(file)...)
+	}
+	d.same("the color in the cache", d.fencekv(offline("own.cache")...), "red\n")
+	d.refused(d.read("endpoint"), d.binary, offline("foreign.cache")...)
+}
+
+// writeDevDirectory keeps the data of the node that dev has started for a command.
+func writeDevDirectory(d *desk) {
+	d.write("web.yaml", "color: red\ntag: \"1.10\"\n")
+	d.fencekv("dev", "--data", "kept", "--load", "web.yaml=cfg/", "--", d.binary, "put", "cfg/workers", "4")
+}
+
+func useDevDirectory(d *desk) {
+	tree := d.fencekv("dev", "--data", "kept", "--", d.binary, "export", "cfg/", "--typed")
+	d.same("the kept tree", tree, "color: red\ntag: \"1.10\"\nworkers: 4\n")
+}
+
 var exportFormats = []string{"yaml", "json", "env"}
 
 func writeExports(d *desk) {

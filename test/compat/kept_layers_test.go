@@ -41,7 +41,15 @@ func useLayerCaches(d *desk) {
 	client := func() jvm.ClassPath { return thisJavaClient(d.t) }
 	for _, language := range layerLanguages {
 		program := d.layerProgram(language, Root(d.t), client)
-		d.same("the settings in "+language, d.run("env", slices.Concat(program, args)...), strings.Repeat(layeredSettings, len(layerLanguages)))
+		stdout, stderr, err := d.try("env", slices.Concat(program, args)...)
+		if err != nil {
+			d.t.Fatalf("%s: %v\n%s", language, err, stderr)
+		}
+		d.same("the settings in "+language, stdout, strings.Repeat(layeredSettings, len(layerLanguages)))
+		namesEndpoints := slices.Contains(releasesSince("0.7.0"), d.release)
+		if namesEndpoints && strings.Count(stderr, "written for http") < len(layerLanguages) {
+			d.t.Errorf("%s must warn that each cache has other endpoints:\n%s", language, stderr)
+		}
 	}
 }
 

@@ -48,6 +48,9 @@ var keptKinds = []keptKind{
 	{"each", "0.6.0", writeStagesByService, useStages},
 	{"months", "0.6.0", writeMonthlyJob, useMonthlyJob},
 	{"people", "0.6.0", writePeople, usePeople},
+	{"trials", "0.7.0", writeTrials, useTrials},
+	{"origins", "0.7.0", writeCacheOrigins, useCacheOrigins},
+	{"dev", "0.7.0", writeDevDirectory, useDevDirectory},
 }
 
 func (k keptKind) archive(r Release) string { return r.file("kept-" + k.name + ".tar.zst") }

@@ -86,6 +86,61 @@ func useStages(d *desk) {
 	d.same("the accepted release", d.fencekv(printRelease...), "2\n")
 }
 
+// writeTrials leaves a rollout with --repeat-trial whose canary has got a successor. That one has ended too, after
+// the pipeline has died.
+func writeTrials(d *desk) {
+	d.start()
+	d.fencekv("put", "prod/release", "1")
+	d.write("release.tmpl", `{{key "release"}}`)
+	d.write("prod.yaml", "release: 2")
+	consume := func(name string, healthy int64) *local.Process {
+		p := d.background(name, "render", "--watch", "--name", name, "--prefix", "prod/", "release.tmpl:"+name)
+		d.t.Cleanup(p.Kill)
+		harness.Await(d.t, "the consumer "+name, func() bool { return d.rolloutStatus().Counts.Healthy == healthy })
+		return p
+	}
+	canary := consume("a", 1)
+	consume("b", 2)
+	isOnTrial := func() bool {
+		s := d.rolloutStatus()
+		return s.Rollout != nil && d.read("a") == "2" && slices.ContainsFunc(s.Consumers, func(c wire.Consumer) bool {
+			return c.Name == "a" && c.State == wire.ConsumerHealthy
+		})
+	}
+	killCanary := func() {
+		canary.Kill()
+		harness.Await(d.t, "the end of the canary", func() bool { return !isOnTrial() })
+		d.write("a", "")
+	}
+	pipeline := d.background("apply", "apply", "prod.yaml", "prod/", "--rollout", "--repeat-trial", "--stages", "1", "--bake", "1h")
+	defer pipeline.Kill()
+	harness.Await(d.t, "the first trial", isOnTrial)
+	killCanary()
+	check(d.t, canary.Start())
+	harness.Await(d.t, "the second trial", isOnTrial)
+	pipeline.Kill()
+	killCanary()
+	d.checkSecondEnd()
+	d.same("the release that is held back", d.fencekv(printRelease...), "1\n")
+}
+
+func useTrials(d *desk) {
+	d.start()
+	d.checkSecondEnd()
+	d.run("rm", "held.cache")
+	d.same("the release that is held back", d.fencekv(printRelease...), "1\n")
+}
+
+func (d *desk) checkSecondEnd() {
+	if failure := d.rolloutStatus().Stages.Failure; !strings.Contains(failure, "whose place it took") {
+		d.t.Fatalf("the failure of the rollout is %q, want the end of a successor", failure)
+	}
+}
+
+func (d *desk) rolloutStatus() wire.RolloutStatus {
+	return harness.Decode[wire.RolloutStatus](d.t, d.node.Send(d.t, "GET", wire.RouteRollouts+"/prod/?stages=true", nil, nil))
+}
+
 // background starts a command that keeps running.
 func (d *desk) background(name string, args ...string) *local.Process {
 	return d.backgroundProgram(name, d.binary, args...)

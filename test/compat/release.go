@@ -32,6 +32,7 @@ func Releases() []Release {
 		{Version: "0.4.0", Commit: "145e8b72", Format: 10},
 		{Version: "0.5.0", Commit: "95d1fb93", Format: 10},
 		{Version: "0.6.0", Commit: "0e980f88", Format: 10},
+		{Version: "0.7.0", Commit: "363a107f", Format: 10},
 	}
 }
 

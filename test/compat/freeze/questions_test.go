@@ -50,7 +50,7 @@ func (r *recorder) askDirectory() []frozen.Exchange {
 
 // askRestored is for a new cluster that has restored the backup. Its numbers depend on the time.
 func (r *recorder) askRestored() []frozen.Exchange {
-	r.varying = append(r.varying, "revision", "createRevision", "storeRevision", "maxToken", "enforcedBy", "issued")
+	r.varying = append(r.varying, "revision", "createRevision", "storeRevision", "maxToken", "enforcedBy", "issued", "restoredAt")
 	r.readKeys()
 	r.readRestoredFeatures()
 	r.write(wire.CodeStaleOwner, "job", "late", fenced(r.job, "after-restore"))
