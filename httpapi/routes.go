@@ -145,5 +145,8 @@ func (h *Handler) serve(w http.ResponseWriter, c *call.Call, e *endpoint) {
 	if err == nil {
 		err = e.serve(h.answers.Reads.Follow(w, c), c)
 	}
+	if err != nil && c.Is(call.TakesReports) {
+		h.unseen.NoteRefusal(w, c, err)
+	}
 	h.answers.EndCall(w, c, e.method, start, err)
 }

@@ -90,7 +90,7 @@ func (g groups) routes() []route {
 		}},
 		{"/v1/acquire/", anySegments, []endpoint{
 			{
-				method: "POST", serve: g.locks.AcquireLock, needs: onResource(fsm.RightLock), traits: call.WaitsForLock,
+				method: "POST", serve: g.locks.AcquireLock, needs: onResource(fsm.RightLock), traits: call.WaitsForLock | call.TakesReports,
 				headers: []string{"Idempotency-Key", "Request-Id", "Request-Base", "Change-Reason", "Prefer"},
 			},
 		}},

@@ -22,6 +22,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/login"
 	"github.com/fencekv/fencekv/httpapi/internal/metrics"
 	"github.com/fencekv/fencekv/httpapi/internal/store"
+	"github.com/fencekv/fencekv/httpapi/internal/unseen"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/trouble"
 	"github.com/fencekv/fencekv/schema"
@@ -48,6 +49,7 @@ type Handler struct {
 	forwarder *store.Forwarder
 	links     *links
 	metrics   *metrics.Set
+	unseen    *unseen.Memory
 	locks     *locks.Handlers
 
 	draining context.Context // ends with Drain
@@ -68,12 +70,13 @@ func New(cfg Config) (*Handler, error) {
 		access:   access.New(draining, node, cfg.RequireAccess, cfg.RevocationLimit),
 		gate:     admit.NewGate(draining, cfg.limits()),
 		schemas:  schema.NewChecker(),
+		unseen:   unseen.New(node.Access),
 		draining: draining, drain: drain,
 	}
 	h.metrics = metrics.New(&metrics.Config{
 		Node: node, DroppedLogLines: cfg.DroppedLogLines, AuditLog: cfg.AuditLog, CertificateEnds: cfg.CertificateEnds, Insecure: cfg.Insecure,
 	}, h.gate)
-	h.metrics.Registry.MustRegister(expiry.Collector(node.Access), h.gate.ThrottlingMetrics())
+	h.metrics.Registry.MustRegister(expiry.Collector(node.Access), h.gate.ThrottlingMetrics(), h.unseen)
 	h.metrics.Registry.MustRegister(cfg.Metrics...)
 	h.answers = answer.NewSender(node, h.log, cfg.AuditLog, h.metrics, h.gate, answer.NewProxies(cfg.TrustedProxies, h.hosts.mayBeShared, self.HTTPAddress))
 	h.answers.AuditReads(cfg.AuditReads, cfg.LogRead)
@@ -118,7 +121,7 @@ func (h *Handler) newGroups(cfg *Config) groups {
 		&keys.Handlers{
 			Node: h.node, Access: h.access, States: h.states, Submitter: h.submitter, Answers: h.answers, Schemas: h.schemas,
 			Lists: keys.NewOpenLists(h.node, h.gate), Gate: h.gate, Log: h.log, WholeBatch: cfg.MaxBodies / 8, Draining: h.draining,
-			Watches: watches, Configs: keys.NewConfigs(watches, cfg.limits().Answers/2),
+			Watches: watches, Configs: keys.NewConfigs(watches, cfg.limits().Answers/2), Unseen: h.unseen,
 		},
 		&admin.Members{Node: h.node, Name: h.name, Access: h.access, Answers: h.answers, Forwarder: h.forwarder},
 		&admin.Principals{Access: h.access, States: h.states, Submitter: h.submitter, Answers: h.answers, Logins: logins, Throttled: h.gate.Throttled},

@@ -670,7 +670,7 @@ paths:
       x-handler: locks.AcquireLock
       x-needs: onResource(lock)
       x-rights: "`lock`, and `write` for a key"
-      x-traits: [WaitsForLock]
+      x-traits: [WaitsForLock, TakesReports]
       x-values: false
       description: >-
         If you send it again with the same request ID, you keep your lock or your place in the
@@ -1253,7 +1253,9 @@ paths:
       x-rights: a credential. It lists what `read` covers
       x-traits: [Ordinary]
       x-values: false
-      description: Lists the prefixes on which the caller has the right `read`.
+      description: >-
+        Lists the prefixes on which the caller has the right `read`. For `unseen`, `rollout` or `audit`
+        is enough, too.
       parameters:
         - $ref: '#/components/parameters/Limit'
         - $ref: '#/components/parameters/Consistency'
@@ -3839,6 +3841,11 @@ components:
               type: array
               items: {$ref: '#/components/schemas/Cause'}
               description: Why consumers of these trees have refused or are lost. At most 100.
+            unseen:
+              type: array
+              items: {$ref: '#/components/schemas/UnseenConsumer'}
+              description: At most 100. They change no state or count.
+            moreUnseen: {type: integer, format: int64, description: How many are left out.}
 
     EndRollout:
       type: object
@@ -4118,6 +4125,28 @@ components:
               type: array
               items: {$ref: '#/components/schemas/RolloutRef'}
               description: The unfinished rollouts above and below the prefix. At most 10.
+            unseen:
+              type: array
+              items: {$ref: '#/components/schemas/UnseenConsumer'}
+              description: At most 100. They change no state or count.
+            moreUnseen: {type: integer, format: int64, description: How many are left out.}
+
+    UnseenConsumer:
+      type: object
+      description: >-
+        A program that follows a prefix, and lacks the right to report. The node that responds has
+        refused its report in the last ten minutes. Other nodes may know of more.
+      required: [prefix, advice]
+      properties:
+        prefix: {type: string}
+        principal:
+          type: string
+          description: >-
+            Only if you have the right `rollout` on the prefix, or `audit`. Otherwise one item stands
+            for all consumers of the prefix.
+        person: {$ref: '#/components/schemas/Person'}
+        advice: {type: string}
+        command: {type: string, description: The command that the advice introduces.}
 
     Consumer:
       description: >-

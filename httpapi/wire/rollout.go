@@ -83,6 +83,16 @@ type Consumer struct {
 	Partial   bool  `json:"partial,omitempty"`   // the caller may not read its reason, or some of its prefixes
 }
 
+// UnseenConsumer follows a prefix, and lacks the right to report. The node that responds has refused its report in
+// the last ten minutes. Other nodes may know of more.
+type UnseenConsumer struct {
+	Prefix    string `json:"prefix"`
+	Principal string `json:"principal,omitempty"` // only for callers with the right rollout or audit
+	Person    Person `json:"person,omitzero"`
+	Advice    string `json:"advice"`
+	Command   string `json:"command,omitempty"` // that Advice introduces
+}
+
 // ConsumerCounts says how many consumers are in each state.
 type ConsumerCounts struct {
 	Healthy int64 `json:"healthy"`
@@ -177,6 +187,9 @@ type RolloutStatus struct {
 
 	HeldBy string         `json:"heldBy,omitempty"` // prefix of a rollout here, above or below, that has stages left to open
 	Stages *StageProgress `json:"stages,omitempty"` // only with ?stages=true
+
+	Unseen     []UnseenConsumer `json:"unseen,omitempty"`     // at most 100; they change no state or count
+	MoreUnseen int64            `json:"moreUnseen,omitempty"` // how many are left out
 	Read
 }
 
@@ -188,5 +201,8 @@ type Rollouts struct {
 	Trees     []FollowedTree `json:"trees,omitzero"`      // the worst first; nil only from a node before 0.4.0
 	MoreTrees int64          `json:"moreTrees,omitempty"` // how many are beyond the limit
 	Causes    []Cause        `json:"causes,omitempty"`    // as in RolloutStatus, for all trees
+
+	Unseen     []UnseenConsumer `json:"unseen,omitempty"` // as in RolloutStatus, for all trees
+	MoreUnseen int64            `json:"moreUnseen,omitempty"`
 	Read
 }

@@ -47,7 +47,7 @@ func imports() map[string][]string {
 		"internal/state/backupdir":     {"internal/sys/durable", "snapshot", "internal/state/backupfile", "internal/sys/keyfile"},
 		"internal/state/backupfile":    {"internal/sys/keyfile"},
 		"internal/certs":               {"internal/text/textfile"},
-		"internal/ops/doctor":          {"httpapi/wire", "internal/state/epoch", "internal/state/jobs", "internal/ops/survey", "internal/sys/platform", "internal/trouble", "internal/version", "internal/text/shell"},
+		"internal/ops/doctor":          {"fsm", "httpapi/wire", "internal/state/accessinput", "internal/state/epoch", "internal/state/jobs", "internal/ops/survey", "internal/sys/platform", "internal/trouble", "internal/version", "internal/text/shell"},
 		"internal/ops/survey":          {"client", "httpapi/wire", "internal/sys/envproxy", "internal/trouble"},
 		"internal/sys/durable":         {"internal/sys/platform"},
 		"internal/sys/datadir":         {"internal/sys/durable", "internal/sys/platform"},
@@ -163,7 +163,7 @@ func commandImports() rule {
 
 // handlerImports does the same for httpapi, so that a handler for keys can't reach one for members.
 func handlerImports() rule {
-	return layersRule("imports of handlers", "httpapi/internal/", []string{"admit", "expiry", "login", "view", "problem", "call", "access", "metrics", "answer", "store"})
+	return layersRule("imports of handlers", "httpapi/internal/", []string{"admit", "expiry", "login", "view", "problem", "call", "access", "metrics", "answer", "store", "unseen"})
 }
 
 // layersRule lets each shared package under root import those before it, and the others all shared ones.

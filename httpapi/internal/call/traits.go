@@ -18,6 +18,7 @@ const (
 	Probe                            // it is served under any host name
 	Vital                            // it says how the node is doing, so it is served at the limits of connections and requests
 	ReturnsValues                    // its handler adds the values that it sends to Call.Reads; x-values declares this trait
+	TakesReports                     // consumers report with it, so the node remembers those that it refuses
 
 	Ordinary Traits = 0
 

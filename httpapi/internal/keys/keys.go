@@ -17,6 +17,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/internal/store"
+	"github.com/fencekv/fencekv/httpapi/internal/unseen"
 	"github.com/fencekv/fencekv/httpapi/internal/view"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
@@ -31,6 +32,7 @@ type Handlers struct {
 	Submitter  *store.Submitter
 	Answers    *answer.Sender
 	Schemas    *schema.Checker
+	Unseen     *unseen.Memory
 	Lists      *openLists
 	Watches    *Watches
 	Configs    *Configs

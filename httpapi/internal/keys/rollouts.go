@@ -41,8 +41,9 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 		}
 	}
 	status.Consumers, status.Read = []wire.Consumer{}, read
-	if len(status.Causes) > 0 {
-		if err := list.Reserve(list.Bytes + len(call.AppendJSON(nil, status.Causes))); err != nil {
+	status.Unseen, status.MoreUnseen = h.Unseen.List(state, c.Who, prefix)
+	if len(status.Causes)+len(status.Unseen) > 0 {
+		if err := list.Reserve(list.Bytes + len(call.AppendJSON(nil, status))); err != nil {
 			return err
 		}
 	}
@@ -77,6 +78,7 @@ func (h *Handlers) ListRollouts(w http.ResponseWriter, c *call.Call) error {
 	page := &wire.Rollouts{Rollouts: []wire.Rollout{}, More: int64(len(all) - list.Items), Read: read}
 	trees, causes := rollouts.Trees(state, mayRead)
 	page.Causes = causes
+	page.Unseen, page.MoreUnseen = h.Unseen.List(state, c.Who, "")
 	page.Trees, page.MoreTrees = trees[:min(limit, len(trees))], int64(max(0, len(trees)-limit))
 	if err := list.Reserve(list.Bytes + len(call.AppendJSON(nil, page))); err != nil {
 		return err

@@ -101,7 +101,8 @@ func checkDashboard(t *testing.T, s *site) {
 func checkTable(t *testing.T, scraped []series) {
 	// These appear only with their first event.
 	served := map[string]bool{"fencekv_principal_refusals_total": true, "fencekv_principal_throttled_total": true, "fencekv_watch_ends_total": true}
-	served["fencekv_refusal_causes"] = true // it has a series only while a consumer fails
+	served["fencekv_refusal_causes"] = true    // it has a series only while a consumer fails
+	served["fencekv_unseen_principals"] = true // or may not report
 	histogramPart := regexp.MustCompile(`_(bucket|sum|count)$`)
 	for _, s := range scraped {
 		if strings.HasPrefix(s.name(), "fencekv_") {
