@@ -30,7 +30,7 @@ type Bundle struct {
 
 // Collect makes a bundle of whatever the nodes answer.
 func Collect(ctx context.Context, nodes []*survey.Node) (*Bundle, error) {
-	report := Examine(ctx, nodes)
+	report := diagnose(probe(ctx, nodes), time.Now())
 	encoded, err := json.Marshal(report)
 	if err != nil {
 		return nil, err

@@ -57,6 +57,7 @@ func checkDiskLatency(c *Check, f *facts) string {
 			c.add(failIf(typical >= verySlowWrite), advice, "A log write takes %s on %s.", span(typical), n)
 			if n.Status.Role == "leader" && len(f.nodes) > 1 {
 				c.Advice = append(c.Advice, "If another node is faster, let it lead: `fencekv members transfer NAME`.")
+				f.needs(transferLead, wholeStore)
 			}
 		case slowest >= stalledWrite:
 			c.add(Warn, advice, "One log write took %s on %s in the last 30s.", span(slowest), n)
@@ -94,6 +95,7 @@ func checkSize(c *Check, f *facts) string {
 	text := fmt.Sprintf("The store holds %s of %s.", size(s.Counts.Bytes), size(s.Settings.MaxSize))
 	if used := float64(s.Counts.Bytes) / float64(s.Settings.MaxSize); used > 0.8 {
 		c.add(failIf(used > 0.95), "Delete keys, or raise --max-size on every node.", "%s", text)
+		f.needs(shrinkStore, wholeStore)
 	}
 	return text
 }
@@ -232,6 +234,7 @@ func checkVersions(c *Check, f *facts) string {
 		if s := n.Status; s.RaiseWaits() {
 			c.add(Warn, "Once you are sure to keep this build, run fencekv upgrade finalize.",
 				"Every node knows level %d, and the cluster is at level %d.", s.KnownLevel, s.Level)
+			f.needs(finalize, wholeStore)
 			break
 		}
 	}
@@ -280,6 +283,8 @@ func checkEncryption(c *Check, f *facts) string {
 		if n.Status.EncryptedTo == "" {
 			c.add(Warn, "Add a node with --encryption-key-file and an empty directory, then remove the plain one and erase its disk.",
 				"The data directory of %s is not encrypted, and has the same data as those that are.", n)
+			f.needs(addMember, wholeStore)
+			f.needs(removeMember, wholeStore)
 		}
 	}
 	return " All data directories are encrypted."
@@ -292,6 +297,9 @@ func checkTroubles(c *Check, f *facts) string {
 			// quorum and lag have asked the member itself, and disk-space reports a full disk.
 			if t.Kind != trouble.Member.Name && t.Kind != trouble.DiskFull.Name {
 				c.add(failIf(trouble.IsSplit(t.Kind)), t.Advice, "On %s, for %s: %s.", n, span(millis(t.AgeMs)), t.Message)
+				for _, s := range troubleSteps[t.Kind] {
+					f.needs(s, wholeStore)
+				}
 			}
 			if t.Kind == trouble.Stray.Name && hasState(n.Status) {
 				c.add(Fail, "", "Keys that %s holds: %d.", n, n.Status.Counts.Keys)

@@ -29,6 +29,7 @@ func checkCredentials(c *Check, f *facts) string {
 	}).Status
 	if s.AccessControl && s.Expiring == nil {
 		c.add(Warn, "Check them with `fencekv access show NAME`.", "These builds don't report when secrets expire.")
+		f.needs(showAccess, wholeStore)
 	}
 	for _, e := range s.Expiring {
 		left, idle := e.Expires.Sub(f.now), max(0, f.now.Sub(e.LastUsed))
@@ -40,6 +41,9 @@ func checkCredentials(c *Check, f *facts) string {
 			used = fmt.Sprintf("It was used %s ago.", span(idle))
 		}
 		c.add(failIf(left < lastDays && idle < inUse), renewalAdvice[e.Kind], "A %s of %s %s. %s", e.Kind, e.Principal, when, used)
+		if e.Kind == "secret" {
+			f.needs(changeAccess, wholeStore)
+		}
 	}
 	if more := s.ExpiringCount - len(s.Expiring); more > 0 {
 		c.add(Warn, "", "%d more expire soon.", more)

@@ -7,11 +7,13 @@ package doctor
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
 	"time"
 
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/ops/survey"
 )
@@ -53,10 +55,15 @@ type Check struct {
 	Unchecked []string `json:"unchecked,omitempty"` // nodes on which it could not be made
 }
 
-// add records a problem. Advice that fits several nodes appears once.
+// add records a problem. If its advice needs a right, also call facts.needs.
 func (c *Check) add(result Result, advice, format string, args ...any) {
 	c.Result = worse(c.Result, result)
 	c.Findings = append(c.Findings, fmt.Sprintf(format, args...))
+	c.advise(advice)
+}
+
+// advise adds advice. If that fits several problems, it appears once.
+func (c *Check) advise(advice string) {
 	if advice != "" && !slices.Contains(c.Advice, advice) {
 		c.Advice = append(c.Advice, advice)
 	}
@@ -67,6 +74,9 @@ type node struct {
 	*survey.Node
 	ready  bool
 	series series // nil if it has not sent its metrics
+
+	caller *fsm.Principal        // nil if it has not said who asks
+	unseen []wire.UnseenConsumer // that it has named
 }
 
 // facts are all that the checks see.
@@ -75,6 +85,8 @@ type facts struct {
 	strays []node // see survey.Node.Stray
 	seen   []node // those nodes with a Status that the check can use
 	now    time.Time
+
+	gaps []gap // in the advice of the check, see needs
 }
 
 // asked returns the nodes and the stray addresses.
@@ -87,6 +99,13 @@ func (f *facts) commits() bool {
 
 // Examine checks the nodes of a survey, and updates their status.
 func Examine(ctx context.Context, surveyed []*survey.Node) *Report {
+	nodes := probe(ctx, surveyed)
+	survey.Each(surveyed, func(i int, _ *survey.Node) { nodes[i].readCallersView(ctx) })
+	return diagnose(nodes, time.Now())
+}
+
+// probe collects the facts that the right metrics shows.
+func probe(ctx context.Context, surveyed []*survey.Node) []node {
 	nodes := make([]node, len(surveyed))
 	for i, n := range surveyed {
 		nodes[i].Node = n
@@ -99,7 +118,26 @@ func Examine(ctx context.Context, surveyed []*survey.Node) *Report {
 			nodes[i].series = readSeries(ctx, n)
 		}
 	})
-	return diagnose(nodes, time.Now())
+	return nodes
+}
+
+// readCallersView adds the facts that depend on the caller's other rights.
+func (n *node) readCallersView(ctx context.Context) {
+	if n.Status == nil || !n.Status.AccessControl {
+		return
+	}
+	if n.ready { // otherwise it would wait for a leader
+		n.caller = readCaller(ctx, n.Node)
+	}
+	if len(n.series.unseenPrefixes()) > 0 {
+		n.unseen = readUnseen(ctx, n.Node)
+	}
+}
+
+// readJSON decodes a response into v, and reports whether it could.
+func readJSON(ctx context.Context, n *survey.Node, target string, v any) bool {
+	answer, err := n.Get(ctx, target)
+	return err == nil && answer.Code == http.StatusOK && json.Unmarshal(answer.Body, v) == nil
 }
 
 func diagnose(asked []node, now time.Time) *Report {
@@ -156,6 +194,7 @@ func diagnose(asked []node, now time.Time) *Report {
 		case c.Result == Pass:
 			c.Findings = []string{fine}
 		}
+		f.explainGaps(&c)
 		report.Result = worse(report.Result, c.Result)
 		report.Checks = append(report.Checks, c)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/fencekv/fencekv/internal/state/jobs"
+	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
 // checkJobs only warns, because the cluster itself is not at risk. Like the alerts, it doesn't warn of a failed
@@ -19,12 +20,20 @@ func checkJobs(c *Check, f *facts) string {
 	for _, lock := range locksWith(jobs.ProblemInvalid) {
 		c.add(Warn, "Run the job once with `fencekv lock --force-run`, which replaces its record. With --once-per, name the last run that was due with --at.",
 			"The record of the job %q is damaged, or ahead of the clock.", lock)
+		f.needs(changeJob, lock)
 	}
 	for _, lock := range locksWith(jobs.ProblemOverdue) {
 		c.add(Warn, "Run `fencekv locks ls --jobs`. To repeat a run of --once-per, name it with --at. If a job is no longer scheduled, delete its record.", "The job %q is overdue.", lock)
+		folder := folderOf(lock)
+		if !f.allows(listJobs, wholeStore) && folder != wholeStore {
+			c.advise("Without the right read on the whole store, run `" + shell.Command("fencekv locks ls %s --jobs", folder) + "`.")
+		}
+		f.needs(listJobs, folder)
+		f.needs(changeJob, lock)
 	}
 	for _, lock := range locksWith(jobs.ProblemOverrun) {
 		c.add(Warn, "If it hangs, run `fencekv locks revoke NAME`. Give the job a --max-runtime.", "The job %q has held its lock for too long.", lock)
+		f.needs(revokeLock, lock)
 	}
 	if s["fencekv_jobs"] == nil {
 		return "These builds don't report on jobs."

@@ -33,7 +33,8 @@ type Protections struct {
 	AuditReads       State  `json:"auditReads"` // off if no prefix covers a key
 }
 
-// Note is a setting of some nodes that may protect nothing. That can be on purpose, so it changes no result.
+// Note is a setting of some nodes that may protect nothing, or a consumer that rollouts can't see. That can be on
+// purpose, so it changes no result.
 type Note struct {
 	Nodes []string `json:"nodes"`
 	wire.SettingProblem
@@ -97,7 +98,7 @@ func notesOf(nodes []node) (notes []Note) {
 		if n.Status == nil {
 			continue
 		}
-		for _, problem := range n.Status.SettingProblems {
+		for _, problem := range slices.Concat(n.Status.SettingProblems, unseenProblems(n)) {
 			i := slices.IndexFunc(notes, func(note Note) bool { return note.SettingProblem == problem })
 			if i < 0 {
 				i, notes = len(notes), append(notes, Note{SettingProblem: problem})
@@ -126,7 +127,11 @@ func (r *Report) writeProtections(b *strings.Builder) {
 		b.WriteString("\n")
 	}
 	for _, note := range r.Notes {
-		writeParagraph(b, "note  settings", fmt.Sprintf("On %s, %s.", strings.Join(note.Nodes, ", "), note.Message))
+		label := "note  settings"
+		if note.Problem == problemUnseen {
+			label = "note  rollouts"
+		}
+		writeParagraph(b, label, fmt.Sprintf("On %s, %s.", strings.Join(note.Nodes, ", "), note.Message))
 		writeAdvice(b, note.Advice)
 	}
 }

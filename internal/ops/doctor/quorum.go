@@ -54,6 +54,7 @@ func checkQuorum(c *Check, f *facts) string {
 	case voters < 3:
 		c.add(Warn, "For production, run three nodes. Add them with `fencekv serve --join`.",
 			"With fewer than 3 voters, any failure stops all writes.")
+		f.needs(addMember, wholeStore)
 	}
 	for _, n := range f.asked() {
 		explainNode(c, f, n)
@@ -119,6 +120,7 @@ func explainNode(c *Check, f *facts, n node) {
 		c.add(Fail, twoClustersAdvice, "%s belongs to another cluster.", who)
 	case n.Member == nil:
 		c.add(Warn, "Take it out of --addr, or let it join.", "%s is not a member.", who)
+		f.needs(addMember, wholeStore)
 	case !n.Member.Voter && !n.Member.Replica:
 		c.add(Warn, "A new node gets its vote once it has caught up.", "%s has no vote yet.", n)
 	}

@@ -3,6 +3,7 @@ package doctor
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -10,29 +11,34 @@ import (
 // checkChanges only warns, because the cluster itself is not at risk.
 func checkChanges(c *Check, f *facts) string {
 	const advice = "Run `fencekv rollout status PREFIX/`. It names the change and the consumers, and says what is safe to undo."
+	warn := func(format, prefix string, more ...any) {
+		c.add(Warn, advice, format, append([]any{prefix}, more...)...)
+		f.needs(showRollout, folderOf(prefix))
+	}
 	s := newestSeries(c, f)
 	refused, stuck := s.byPrefix("change_state", wire.RolloutRefused), s.byPrefix("change_state", wire.RolloutStuck)
 	lagging, dropped := s.byPrefix("consumers", "lagging"), s.byPrefix("consumers", wire.ConsumerDropped)
 	found, unclear := s.byPrefix("refusal_causes", "found"), s.byPrefix("refusal_causes", "unclear")
 	for _, prefix := range slices.Sorted(maps.Keys(found)) {
-		c.add(Warn, advice, "A consumer has refused a change of %q.", prefix)
+		warn("A consumer has refused a change of %q.", prefix)
 	}
 	for _, prefix := range slices.Sorted(maps.Keys(unclear)) {
-		c.add(Warn, advice, "A consumer of %q doesn't work with its keys, and the cause is not known.", prefix)
+		warn("A consumer of %q doesn't work with its keys, and the cause is not known.", prefix)
 	}
 	for _, prefix := range slices.Sorted(maps.Keys(refused)) {
 		switch {
 		case refused[prefix] > 0 && len(found)+len(unclear) > 0: // it may only follow the prefix that is to blame
 		case refused[prefix] > 0:
-			c.add(Warn, advice, "A consumer has refused the last change of %q.", prefix)
+			warn("A consumer has refused the last change of %q.", prefix)
 		case lagging[prefix] > 0:
-			c.add(Warn, advice, "The last change of %q is stuck. Consumers that lag: %d.", prefix, lagging[prefix])
+			warn("The last change of %q is stuck. Consumers that lag: %d.", prefix, lagging[prefix])
 		case stuck[prefix] > 0:
-			c.add(Warn, advice, "The rollout of %q is stuck, because its pipeline has ended.", prefix)
+			warn("The rollout of %q is stuck, because its pipeline has ended.", prefix)
 		}
 		if dropped[prefix] > 0 {
 			c.add(Warn, "Check the credential and the network of each one that `fencekv rollout status PREFIX/` shows as dropped.",
 				"Consumers of %q that have stopped reporting: %d.", prefix, dropped[prefix])
+			f.needs(showRollout, folderOf(prefix))
 		}
 	}
 	if s["fencekv_followed_trees"] == nil {
@@ -49,6 +55,9 @@ func checkQuotas(c *Check, f *facts) string {
 			if limit := limits[prefix]; limit > 0 && float64(used[prefix]) > 0.8*float64(limit) {
 				c.add(Warn, "Run `fencekv policy ls`. Delete keys, shorten the retention, or raise the quota.",
 					"%q uses %d %% of its quota for %s.", prefix, used[prefix]*100/limit, quota.name)
+				f.needs(deleteKeys, prefix)
+				f.needs(setRetention, prefix)
+				f.needs(setQuota, folderOf(strings.TrimSuffix(prefix, "/")))
 			}
 		}
 	}
