@@ -18,7 +18,7 @@ func (*Memory) Describe(to chan<- *prometheus.Desc) {
 	to <- droppedMetric
 }
 
-// Collect implements prometheus.Collector. It names no principal, because the right metrics doesn't allow that.
+// Collect implements prometheus.Collector. The right metrics must not show who follows a prefix.
 func (m *Memory) Collect(to chan<- prometheus.Metric) {
 	var prefixes []string
 	var last follower

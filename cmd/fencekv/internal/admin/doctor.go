@@ -34,7 +34,8 @@ A check that could not be made does not pass.
 
 A table shows for each node whether TLS, access control, encryption, backups and
 audit are on. Notes below it name settings that protect nothing, such as an
-empty --encryption-key-file. Neither changes the exit code.
+empty --encryption-key-file, and consumers that rollouts can't see. Neither
+changes the exit code.
 
 Exit codes: 0 all checks pass, 2 a check fails, 8 there are only warnings.`,
 		Example:           "  fencekv doctor",

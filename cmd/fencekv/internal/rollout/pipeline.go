@@ -78,6 +78,8 @@ type pipeline struct {
 
 	seen map[life]wire.Consumer // during stages
 
+	unseen unseenWarnings
+
 	warned   bool   // of services without a canary
 	canaries int    // counts the admissions of consumers for whom no other one can speak
 	bakeFrom uint64 // the highest wire.Trials.BakeFrom
@@ -176,6 +178,7 @@ func (p *pipeline) finish(ctx context.Context, s *wire.RolloutStatus) error {
 		cli.Notef(p.app, "warning: %s failed for other reasons, and could not test the change%s\nTo see why: %s\n",
 			term.CountOf(int(s.Counts.Unrelated), "consumer"), namesOf(s, wire.ConsumerRefused, wire.ConsumerLost), trees.StatusCommand(p.prefix))
 	}
+	p.warnOfUnseen(s)
 	if untried != "" {
 		cli.Notef(p.app, "warning: no consumer has tried %s\n", untried)
 	}

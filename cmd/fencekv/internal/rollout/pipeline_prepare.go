@@ -51,6 +51,7 @@ func (p *pipeline) prepare(ctx context.Context, plan *plans.Plan) error {
 	if err != nil {
 		return err
 	}
+	p.warnOfUnseen(&s)
 	if err := p.refuseForNow(p.checkConsumers(&s)); err != nil {
 		return err
 	}
