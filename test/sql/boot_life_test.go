@@ -23,7 +23,7 @@ func TestBootLife(t *testing.T) {
 	s.runCases("Life")
 }
 
-// If this fails, a refresh undoes good rollouts, or Jasypt stops the live values.
+// If this fails, a refresh gets old values or undoes good rollouts, or Jasypt stops the live values.
 func TestBootCloud(t *testing.T) {
 	cloud := counterparts.Chosen(t, "spring-cloud")
 	if cloud == nil {

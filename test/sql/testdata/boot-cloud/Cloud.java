@@ -5,14 +5,82 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import org.springframework.boot.ApplicationRunner;
 import org.springframework.cloud.context.refresh.ContextRefresher;
 import org.springframework.context.ApplicationContext;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Import;
 
 /** Spring Cloud's refresh, which loads all imports again. Jasypt takes part if it is there. */
 final class Cloud extends Cases {
+  private static final String KEEPS = "the refresh keeps the last good values of fencekv:";
   private static final String PASSWORD = "jasypt.encryptor.password=test";
   private static final String NO_JASYPT = "spring.autoconfigure.exclude="
       + "com.ulisesbocchio.jasyptspringbootstarter.JasyptSpringBootAutoConfiguration";
+
+  /** A runner works before the application is ready. */
+  @Import(Life.WholeShop.class)
+  static class WithRunner {
+    @Bean
+    ApplicationRunner runner(ApplicationContext app) {
+      return arguments -> {
+        for (String items : List.of("2", "0")) {
+          app.getBean(Fencekv.class).put("early/limits/items", items);
+          expect("2", refreshed(app));
+        }
+      };
+    }
+  }
+
+  public void refreshSeesTheWriteBeforeIt() throws Exception {
+    shell("fencekv put written/limits/items 1");
+    try (var log = new Life.Output();
+        var app = start(Life.WholeShop.class, Life.IMPORT + "fencekv:written/", NO_JASYPT)) {
+      Fencekv client = app.getBean(Fencekv.class);
+      for (int items = 1; items <= 60; items++) {
+        client.put("written/limits/items", "" + items);
+        expect("" + items, refreshed(app));
+      }
+      expect("60", refreshed(app));
+      expect(false, log.text().contains(KEEPS));
+      client.put("written/limits/items", "0");
+      expect("60", refreshed(app));
+      has(KEEPS + "written/", log.text());
+      log.reset();
+      client.delete("written/limits/items");
+      expect("60", refreshed(app));
+      has(KEEPS + "written/", log.text());
+    }
+  }
+
+  public void refreshBeforeTheApplicationIsReady() throws Exception {
+    shell("fencekv put early/limits/items 1");
+    try (var app = start(WithRunner.class, Life.IMPORT + "fencekv:early/", NO_JASYPT)) {
+      shell("fencekv put early/limits/items 3");
+      await(() -> app.getBean(Checkout.class).accepts(3));
+    }
+  }
+
+  public void refreshDuringAnOutage() throws Exception {
+    shell("fencekv put outage/limits/items 5");
+    String layers = Life.IMPORT + "fencekv:outage/";
+    String cache = "fencekv.cache-dir=outage";
+    start(Life.WholeShop.class, layers, cache, NO_JASYPT).close();
+    System.setProperty("fencekv.addr", System.getenv("UNAVAILABLE"));
+    try (var log = new Life.Output();
+        var app = start(Life.WholeShop.class, layers + ",optional:fencekv:uncached/", cache,
+            NO_JASYPT, "fencekv.timeout=1s")) {
+      log.reset();
+      expect("5", refreshed(app));
+      has(KEEPS + "outage/", log.text());
+      has("uncached/ was skipped", log.text());
+      System.clearProperty("fencekv.addr");
+      refreshed(app);
+      has("from another fencekv.addr", log.text());
+    } finally {
+      System.clearProperty("fencekv.addr");
+    }
+  }
 
   public void refreshReusesTheConsumer() throws Exception {
     shell("fencekv put refreshed/limits/items 1");

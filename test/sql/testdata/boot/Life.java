@@ -241,7 +241,7 @@ final class Life extends Cases {
   }
 
   /** Collects the log until it is closed. */
-  private static final class Output implements AutoCloseable {
+  static final class Output implements AutoCloseable {
     private final PrintStream original = System.out;
     private final ByteArrayOutputStream bytes = new ByteArrayOutputStream();
 

@@ -55,6 +55,9 @@ final class ConfigSource {
         caller.routes().switchFrom(node, failure);
       }
     }
+    if (Platform.isInterrupted()) { // no failure, so the pauses must not grow
+      return Optional.empty();
+    }
     caller.nodes().pause(pauses.next(), () -> true);
     return read(Traffic.PATIENT); // one broken poll doesn't mean that contact is lost
   }

@@ -1,11 +1,15 @@
 package io.fencekv;
 
+import java.io.IOException;
+import java.time.Duration;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
-import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
-import java.util.concurrent.FutureTask;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
@@ -27,8 +31,10 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
   private final Optional<String> cacheFlaw; // as it was before the start
   private final Termination termination = new Termination(this::close);
   private final Trouble trouble = new Trouble("a configuration gets no more changes");
+  private final ConfigReads<T> reads = new ConfigReads<>();
+  private final AtomicBoolean hasThread = new AtomicBoolean();
   private volatile boolean closed;
-  private volatile FutureTask<Optional<ConfigSource.Answer>> waiting; // or null
+  private volatile boolean ready; // changes under the lock
   private volatile Refusal refusal; // of the newest answer, or null
 
   private final ReentrantLock lock = new ReentrantLock(); // guards the rest
@@ -37,7 +43,6 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
   private final CheckRetries retries;
   private ConfigSource.Answer newest; // null until a node has answered
   private String storeOfValues; // those in use or in the cache; "" if unknown or there are none
-  private boolean ready;
 
   LiveConfig(Caller caller, Tasks tasks, ConfigOptions options, ConfigCheck<T> check) {
     this.platform = caller.platform();
@@ -57,6 +62,28 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
   @Override
   public T get() {
     return value.get();
+  }
+
+  /**
+   * Reads the store now, waits for the checks and listeners, and returns the value. That has all
+   * earlier writes, except those that a rollout holds back. This also works before {@link #ready}.
+   *
+   * @throws FencekvException if the store can't be read, its document is refused, or the time is
+   *     over. {@link #get} still has the last good value
+   */
+  public T refresh(Duration timeout) {
+    checkOutsideCallback();
+    long millis = Math.min(TimeUnit.MILLISECONDS.convert(timeout), Integer.MAX_VALUE);
+    Future<T> result = reads.requestRefresh();
+    startThread();
+    try {
+      return platform.await(result, platform.running() + Math.max(millis, 0));
+    } catch (ExecutionException e) {
+      throw (FencekvException) e.getCause();
+    } catch (IOException e) {
+      throw new UnavailableException("the current configuration was not read and checked: "
+          + source.problem().map(Throwable::getMessage).orElse(e.getMessage()), e);
+    }
   }
 
   /**
@@ -108,7 +135,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
         }
         reporter.markStarted();
         recordResult();
-        platform.start("config " + options.layers(), this::keepCurrent);
+        startThread();
       }
     } finally {
       lock.unlock();
@@ -187,11 +214,17 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     }
   }
 
+  private void startThread() {
+    if (!hasThread.getAndSet(true)) {
+      platform.start("config " + options.layers(), this::keepCurrent);
+    }
+  }
+
   private void keepCurrent() {
     try {
       while (!closed) {
         Thread.interrupted(); // only close ends this thread
-        awaitAnswer().or(this::dueRetry).ifPresent(this::receive);
+        reads.beginRefresh().ifPresentOrElse(this::serveRefresh, () -> readAndCheck(this::poll));
       }
     } finally {
       if (!closed) {
@@ -200,21 +233,22 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     }
   }
 
-  // The task lets close interrupt a request, but never the program's own code.
-  private Optional<ConfigSource.Answer> awaitAnswer() {
-    long limit = retries.untilDue();
-    waiting = new FutureTask<>(() -> source.await(limit));
-    if (closed) { // close may have missed this task
-      return Optional.empty();
+  private void serveRefresh(CompletableFuture<T> result) {
+    readAndCheck(() -> source.read(Traffic.PROMPT));
+    if (closed) {
+      result.completeExceptionally(ConfigReads.closedError());
+    } else {
+      problem().ifPresentOrElse(result::completeExceptionally, () -> result.complete(get()));
     }
-    waiting.run();
-    try {
-      return waiting.get();
-    } catch (CancellationException | InterruptedException e) {
-      return Optional.empty();
-    } catch (ExecutionException e) {
-      throw new IllegalStateException(e.getCause());
-    }
+  }
+
+  private void readAndCheck(Supplier<Optional<ConfigSource.Answer>> read) {
+    reads.run(read).or(this::dueRetry).filter(answer -> !closed).ifPresent(this::receive);
+  }
+
+  private Optional<ConfigSource.Answer> poll() {
+    platform.sleep(Long.MAX_VALUE, () -> !ready); // a refresh may have started this thread
+    return Platform.isInterrupted() ? Optional.empty() : source.await(retries.untilDue());
   }
 
   /** Returns the newest answer if its check is due again, and the store has just confirmed it. */
@@ -315,14 +349,18 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
 
   private void stopUpdates() {
     closed = true;
-    Optional.ofNullable(waiting).ifPresent(task -> task.cancel(true));
+    reads.close();
   }
 
   private void lockOutsideCallback() {
+    checkOutsideCallback();
+    lock.lock();
+  }
+
+  private void checkOutsideCallback() {
     if (lock.isHeldByCurrentThread()) {
       throw new IllegalStateException("a check or a listener may only call get, problem and close");
     }
-    lock.lock();
   }
 
   /** The document is null if the node has refused to make one. The reason is for the report. */

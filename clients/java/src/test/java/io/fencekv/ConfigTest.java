@@ -10,11 +10,13 @@ import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.function.Supplier;
 import org.junit.jupiter.api.BeforeEach;
@@ -23,6 +25,8 @@ import org.junit.jupiter.api.io.TempDir;
 
 /** If these fail, a part of a program runs with a document that another part has refused. */
 class ConfigTest extends Story {
+  private static final Duration MINUTE = Duration.ofMinutes(1);
+
   private final ConfigOptions options = ConfigOptions.of(prefix);
 
   @BeforeEach
@@ -114,6 +118,35 @@ class ConfigTest extends Story {
     gate.send("faults", List.of());
     Remote.await(() -> config.problem().isEmpty());
     assertTrue(gate.requests("GET /v1/config").stream().anyMatch(r -> r.number("status") == 304));
+  }
+
+  @Test
+  void refreshHasEarlierWrites() throws Exception {
+    LiveConfig<Integer> config = kv.config(options, below(20));
+    config.subscribe(k -> assertFalse(Platform.isInterrupted()));
+    for (int k = 1; k < 20; k++) {
+      var earlier = inThread(() -> config.refresh(MINUTE));
+      other.put(key, "" + k);
+      assertEquals(k, config.refresh(MINUTE));
+      assertTrue(earlier.get() >= k - 1);
+    }
+    other.put(key, "20");
+    assertThrows(DocumentException.class, () -> config.refresh(MINUTE));
+    assertEquals(19, config.get());
+    config.close();
+    var closed = assertThrows(UnavailableException.class, () -> config.refresh(MINUTE));
+    assertEquals(ConfigReads.closedError().getMessage(), closed.getMessage());
+  }
+
+  @Test
+  void refreshDoesNotOutwaitASlowCheck() {
+    var checked = new CompletableFuture<Integer>();
+    LiveConfig<Integer> config =
+        kv.config(options, document -> document.bind(Settings.class).k() == 1 ? 1 : checked.get());
+    other.put(key, "2");
+    assertThrows(UnavailableException.class, () -> config.refresh(Duration.ofMillis(50)));
+    checked.complete(2);
+    assertEquals(2, config.refresh(MINUTE));
   }
 
   @Test

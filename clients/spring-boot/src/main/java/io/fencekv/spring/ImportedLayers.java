@@ -5,22 +5,27 @@ import io.fencekv.Fencekv;
 import io.fencekv.FencekvException;
 import io.fencekv.LiveConfig;
 import io.fencekv.UnavailableException;
+import java.time.Duration;
 import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import org.apache.commons.logging.Log;
+import org.apache.commons.logging.LogFactory;
 import org.springframework.boot.ssl.SslBundles;
 import org.springframework.context.ConfigurableApplicationContext;
 
 /** One import of a running application, with its client and its follower. */
 final class ImportedLayers {
+  private static final Log LOG = LogFactory.getLog(ImportedLayers.class);
+
   private final ImportLocation location;
   private final Fencekv client;
   private final Optional<LiveConfig<Map<String, Object>>> follower;
   private final Optional<String> folderProblem;
   private final Map<String, Object> first;
-  private volatile Map<String, Object> accepted;
+  private final AtomicReference<Map<String, Object>> accepted;
 
   private ImportedLayers(ImportLocation location, ConfigOptions options) {
     this.location = location;
@@ -28,7 +33,7 @@ final class ImportedLayers {
     this.client = location.settings().newClient(location.tls());
     this.follower = location.isEnabled() ? startFollower(options) : Optional.empty();
     this.first = follower.map(LiveConfig::get).orElse(Map.of());
-    this.accepted = first;
+    this.accepted = new AtomicReference<>(first);
   }
 
   static ImportedLayers start(ImportLocation location) {
@@ -74,7 +79,22 @@ final class ImportedLayers {
 
   /** The follower's own value also shows a change that the checks have yet to refuse. */
   Map<String, Object> accepted() {
-    return accepted;
+    return accepted.get();
+  }
+
+  /** Returns the accepted values, once the follower has checked what the store has now. */
+  Map<String, Object> refresh(Duration timeout) {
+    if (follower.isEmpty() && location.isEnabled()) {
+      logStart(LOG);
+    }
+    Map<String, Object> before = accepted();
+    try {
+      // Once the application is ready, the listener has already set these values, or newer ones.
+      follower.ifPresent(live -> accepted.compareAndSet(before, live.refresh(timeout)));
+    } catch (FencekvException e) {
+      LOG.warn("the refresh keeps the last good values of " + name() + ": " + e.getMessage());
+    }
+    return accepted();
   }
 
   Optional<String> problem() {
@@ -98,7 +118,7 @@ final class ImportedLayers {
     var hidden = new HiddenProperties(name(), context.getEnvironment());
     follower.ifPresent(live -> {
       live.subscribe(next -> {
-        accepted = next;
+        accepted.set(next);
         hidden.warnOfChanges(next);
       });
       live.ready();

@@ -1,0 +1,78 @@
+package io.fencekv;
+
+import java.util.Optional;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Future;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Supplier;
+
+/**
+ * Runs the reads of a {@link LiveConfig}'s thread, so that other threads can interrupt a request,
+ * but never the program's own code. Close ends any read, and a refresh ends a poll.
+ */
+final class ConfigReads<T> {
+  // Guarded by this.
+  private CompletableFuture<T> nextRefresh; // shared by all who wait for it to begin, or null
+  private boolean refreshing;
+  private Future<?> running = CompletableFuture.completedFuture(null);
+  private boolean closed;
+
+  /** Returns the result of a refresh that has yet to begin. */
+  synchronized Future<T> requestRefresh() {
+    if (nextRefresh == null) {
+      nextRefresh = new CompletableFuture<>();
+    }
+    if (!refreshing) {
+      running.cancel(true);
+    }
+    return nextRefresh;
+  }
+
+  /** Returns the refresh that the next read must serve. Without one, that read is a poll. */
+  synchronized Optional<CompletableFuture<T>> beginRefresh() {
+    if (closed) {
+      return Optional.empty();
+    }
+    var requested = Optional.ofNullable(nextRefresh);
+    nextRefresh = null;
+    refreshing = requested.isPresent();
+    return requested;
+  }
+
+  /** Also returns an answer that came despite an interrupt, because the source won't repeat it. */
+  Optional<ConfigSource.Answer> run(Supplier<Optional<ConfigSource.Answer>> read) {
+    var answer = new AtomicReference<ConfigSource.Answer>();
+    var task = new FutureTask<>(() -> read.get().ifPresent(answer::set), null);
+    synchronized (this) {
+      boolean delaysRefresh = nextRefresh != null && !refreshing;
+      if (closed || delaysRefresh) {
+        return Optional.empty();
+      }
+      running = task;
+    }
+    task.run();
+    try {
+      task.get();
+    } catch (CancellationException | InterruptedException e) {
+      Thread.interrupted(); // the program's checks run next
+    } catch (ExecutionException e) {
+      throw new IllegalStateException(e.getCause());
+    }
+    return Optional.ofNullable(answer.get());
+  }
+
+  /** Also fails all refreshes that have yet to begin. */
+  synchronized void close() {
+    closed = true;
+    requestRefresh();
+    nextRefresh.completeExceptionally(closedError());
+    running.cancel(true);
+  }
+
+  static FencekvException closedError() {
+    return new UnavailableException("the consumer is closed", null);
+  }
+}
