@@ -61,7 +61,17 @@ func TestBootTables(t *testing.T) {
 // If this fails, a late row commits in an application whose log says that its job is fenced.
 func TestBootGaps(t *testing.T) {
 	s := newBootStage(t, 1)
-	s.runCases("Gaps", "FIRST_URL="+s.addSharedNotes(), "SECOND_URL="+s.addSharedNotes())
+	other := s.addPostgres()
+	s.must("CREATE TABLE notes (id text); GRANT SELECT ON notes TO other")
+	s.shell("fencekv postgres protect notes --lock shedlock/other --shared-with app")
+	s.runCases("Gaps", "FIRST_URL="+s.addSharedNotes(), "SECOND_URL="+s.addSharedNotes(),
+		"OTHER_URL="+other+"?user=app", "READER_URL="+other+"?user=other")
+}
+
+// If this fails, a job that saves in a stage after its task commits a late row, despite strict-fencing.
+func TestBootStages(t *testing.T) {
+	s := newBootStage(t, 1)
+	s.runCases("Stages", "FIRST_URL="+s.addSharedNotes())
 }
 
 // addSharedNotes makes a database with a protected table that the returned URL may change without a token.

@@ -173,6 +173,20 @@ final class Gaps extends Cases {
     }
   }
 
+  /** Another lock protects the notes of the other database. */
+  @Import({Base.class, OnePool.class})
+  static class TwoDatabases {
+    @Bean
+    DataSource other() {
+      return pool("OTHER_URL");
+    }
+
+    @Bean
+    DataSource reader() {
+      return pool("READER_URL");
+    }
+  }
+
   @Import(Base.class)
   static class Wrapped {
     @Bean
@@ -267,7 +281,8 @@ final class Gaps extends Cases {
         : List.of(OwnExecutor.class, TwoDecorators.class, Configured.class, ManyExecutors.class)) {
       try (var app = logged(application, FENCED, STRICT)) {
         expect(0, lateAsyncRows(app));
-        has(LOCK + " is fenced", logText());
+        has(LOCK + " is fenced only in its thread", logText());
+        has("accepts its late writes", logText());
       }
     }
   }
@@ -345,6 +360,31 @@ final class Gaps extends Cases {
     }
   }
 
+  public void jobReadsAnotherJobsDatabase() throws Exception {
+    try (var app = logged(TwoDatabases.class, FENCED + ",shedlock/other", STRICT,
+        "fencekv.data-source=dataSource,other", "fencekv.unfenced=reader")) {
+      Consumer<String> read = pool ->
+          new JdbcTemplate(app.getBean(pool, DataSource.class)).execute("SELECT id FROM notes");
+      app.getBean(Jobs.class).fenced(() -> {
+        String advice = failureOf(() -> read.accept("other"));
+        has("another pool whose role can only read", advice);
+        expect(false, advice.contains("remove"));
+        read.accept("reader");
+        fails("permission denied", () -> insert(app, "reader", "unfenced"));
+      });
+      expect(0, lateRows(app, id -> insert(app, "dataSource", id)));
+    }
+  }
+
+  public void poolIsMissing() throws Exception {
+    fails("has [dataSource]", () -> logged(Decorated.class, FENCED, "fencekv.data-source=main"));
+    fails("remove fencekv.fenced-locks", () -> logged(Base.class, FENCED, STRICT));
+    try (var app = logged(Base.class, STRICT)) {
+      app.getBean(Jobs.class).fenced(() -> { });
+      has(LOCK + " is not fenced", logText());
+    }
+  }
+
   public void wrapperOfAnUnfencedPoolIsFenced() {
     try (var app = logged(Wrapped.class, FENCED, STRICT, "fencekv.unfenced=inner")) {
       expect(0, lateRows(app, id -> insert(app, "dataSource", id)));
@@ -416,7 +456,7 @@ final class Gaps extends Cases {
   }
 
   /** Lets a job write after it has lost its lock to a successor, and counts what has committed. */
-  private static int lateRows(ApplicationContext app, Consumer<String> write) {
+  static int lateRows(ApplicationContext app, Consumer<String> write) {
     String id = UUID.randomUUID().toString();
     Jobs jobs = app.getBean(Jobs.class);
     expect("success", failureOf(() -> jobs.fenced(() -> {
@@ -438,7 +478,7 @@ final class Gaps extends Cases {
     return count(app, "late " + id);
   }
 
-  private static int insert(ApplicationContext app, String pool, String id) {
+  static int insert(ApplicationContext app, String pool, String id) {
     return new JdbcTemplate(app.getBean(pool, DataSource.class))
         .update("INSERT INTO notes VALUES (?)", id);
   }

@@ -84,7 +84,7 @@ final class Imports extends Cases {
     fails("can't come from the store", () -> start(Plain.class, IMPORT + "fencekv:profiles/"));
     apply("own/", "fencekv: {fencedLocks: [a]}");
     fails("can't come from the store", () -> start(Plain.class, IMPORT + "fencekv:own/"));
-    fails("Set fencekv.data-source", () -> start(Plain.class, "fencekv.fenced-locks=a"));
+    fails("remove fencekv.fenced-locks", () -> start(Plain.class, "fencekv.fenced-locks=a"));
     fails("no properties named [fencekv.fenced-lock]",
         () -> start(Plain.class, "fencekv.fenced-lock=a"));
     Files.writeString(Path.of("late.properties"), IMPORT + "optional:fencekv:absent/");

@@ -10,6 +10,8 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.RejectedExecutionHandler;
 import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Supplier;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.aopalliance.intercept.MethodInvocation;
 import org.springframework.aop.support.AopUtils;
@@ -27,8 +29,8 @@ import org.springframework.util.ReflectionUtils;
  */
 final class FencedExecutor implements MethodInterceptor {
   private static final String DECORATOR = "taskDecorator"; // Spring has no getter for this field
-  private static final Set<String> SUBMITTING = Set.of(
-      "execute", "submit", "submitCompletable", "submitListenable", "invokeAll", "invokeAny");
+  private static final Set<String> SUBMITTING = Set.of("execute", "submit", "submitCompletable",
+      "submitListenable", "invokeAll", "invokeAny", "runAsync", "supplyAsync");
 
   private final FencekvProperties settings;
 
@@ -77,36 +79,50 @@ final class FencedExecutor implements MethodInterceptor {
   @Override
   public Object invoke(MethodInvocation call) throws Throwable {
     Object[] arguments = call.getArguments();
-    if (SUBMITTING.contains(call.getMethod().getName()) && arguments.length > 0) {
-      Class<?> type = call.getMethod().getParameterTypes()[0];
-      if (type == Runnable.class) {
-        arguments[0] = underLeases((Runnable) arguments[0]);
-      } else if (type == Callable.class) {
-        arguments[0] = underLeases((Callable<?>) arguments[0]);
-      } else if (type == Collection.class) {
-        arguments[0] = ((Collection<?>) arguments[0]).stream()
-            .map(task -> task instanceof Callable<?> callable ? underLeases(callable) : task)
-            .toList();
-      }
+    List<Lease> leases = fencedLeases();
+    // Without a lease, the task stays the same object. A queue may compare it, for example.
+    boolean submits = SUBMITTING.contains(call.getMethod().getName()) && arguments.length > 0;
+    if (!submits || leases.isEmpty()) {
+      return call.proceed();
     }
-    return call.proceed();
+    Class<?> type = call.getMethod().getParameterTypes()[0];
+    if (type == Runnable.class) {
+      arguments[0] = under(leases, (Runnable) arguments[0]);
+    } else if (type == Callable.class) {
+      arguments[0] = under(leases, (Callable<?>) arguments[0]);
+    } else if (type == Supplier.class) {
+      arguments[0] = supplierUnder(leases, (Supplier<?>) arguments[0]);
+    } else if (type == Collection.class) {
+      arguments[0] = ((Collection<?>) arguments[0]).stream()
+          .map(task -> task instanceof Callable<?> callable ? under(leases, callable) : task)
+          .toList();
+    }
+    return FencedStage.replace(call.proceed(), call.getMethod().getReturnType(),
+        completion -> under(leases, completion).run());
   }
 
-  /** Without a lease, the task stays the same object. A queue may compare it, for example. */
-  private Runnable underLeases(Runnable task) {
+  private static Runnable under(List<Lease> leases, Runnable task) {
     Runnable wrapped = task;
-    for (Lease lease : fencedLeases()) {
+    for (Lease lease : leases) {
       wrapped = lease.wrap(wrapped);
     }
     return wrapped;
   }
 
-  private Callable<?> underLeases(Callable<?> task) {
+  private static Callable<?> under(List<Lease> leases, Callable<?> task) {
     Callable<?> wrapped = task;
-    for (Lease lease : fencedLeases()) {
+    for (Lease lease : leases) {
       wrapped = lease.wrap(wrapped);
     }
     return wrapped;
+  }
+
+  private static Supplier<?> supplierUnder(List<Lease> leases, Supplier<?> task) {
+    return () -> {
+      var result = new AtomicReference<Object>();
+      under(leases, () -> result.set(task.get())).run();
+      return result.get();
+    };
   }
 
   private List<Lease> fencedLeases() {
@@ -158,7 +174,8 @@ final class FencedExecutor implements MethodInterceptor {
     @Override
     public Runnable decorate(Runnable task) {
       Runnable decorated = own.decorate(task);
-      return fencedLeases().isEmpty() || isScheduling() ? decorated : underLeases(decorated);
+      List<Lease> leases = fencedLeases();
+      return leases.isEmpty() || isScheduling() ? decorated : under(leases, decorated);
     }
   }
 }

@@ -15,9 +15,11 @@ import org.springframework.aop.framework.ProxyFactory;
  */
 final class FencedPool implements MethodInterceptor {
   private final Supplier<DataSource> source;
+  private final boolean isOnlyPool;
 
-  private FencedPool(Supplier<DataSource> source) {
+  private FencedPool(Supplier<DataSource> source, boolean isOnlyPool) {
     this.source = source;
+    this.isOnlyPool = isOnlyPool;
   }
 
   static DataSource aware(DataSource pool, FencekvProperties settings) {
@@ -29,10 +31,11 @@ final class FencedPool implements MethodInterceptor {
   }
 
   /** The source is asked for each connection, because a router's target depends on the thread. */
-  static Object wrap(DataSource pool, Supplier<DataSource> source) {
+  static Object wrap(DataSource pool, FencekvProperties settings, Supplier<DataSource> source) {
     var proxy = new ProxyFactory(pool);
     proxy.setProxyTargetClass(!Modifier.isFinal(pool.getClass().getModifiers()));
-    proxy.addAdvice(new FencedPool(source));
+    boolean isOnlyPool = settings.dataSource().size() == 1 && !PoolTargets.routes(pool);
+    proxy.addAdvice(new FencedPool(source, isOnlyPool));
     return proxy.getProxy();
   }
 
@@ -50,8 +53,18 @@ final class FencedPool implements MethodInterceptor {
       if (!"FK404".equals(e.getSQLState()) || e.getCause() == null) {
         throw e;
       }
-      throw new SQLException(e.getCause().getMessage() + "\nIf the lock has nothing to do with "
-          + "this database, remove it from fencekv.fenced-locks.", "FK404", e.getCause());
+      throw new SQLException(e.getCause().getMessage() + advice(), "FK404", e.getCause());
     }
+  }
+
+  /** With several pools, the lock may protect tables in another, so the job must stay fenced. */
+  private String advice() {
+    String protect = "\nIf the job writes to this database, protect those tables with its lock. ";
+    if (isOnlyPool) {
+      return protect + "If it needs no fencing in any database, remove it from "
+          + "fencekv.fenced-locks.";
+    }
+    return protect + "If it only reads here, give it another pool whose role can only read, and "
+        + "add that bean to fencekv.unfenced.";
   }
 }

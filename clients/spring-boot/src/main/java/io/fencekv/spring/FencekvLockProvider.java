@@ -61,7 +61,12 @@ final class FencekvLockProvider implements ExtensibleLockProvider {
     if (!fenced) {
       return " is not fenced";
     }
-    return gaps.hasWarned() ? " is only partly fenced. The warnings name the gaps" : " is fenced";
+    if (gaps.hasWarned()) {
+      return " is only partly fenced. The warnings name the gaps";
+    }
+    return " is fenced only in its thread, and in tasks that it submits to fenced executors. Other "
+        + "work, such as a stage after HttpClient.sendAsync, has no token, so a table that is "
+        + "shared with the pool's role accepts its late writes";
   }
 
   /** A job that is declared with another prefix would silently run without a token. */

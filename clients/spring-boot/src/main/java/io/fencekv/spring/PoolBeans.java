@@ -30,7 +30,7 @@ final class PoolBeans {
     // To leave the fencing to targets that are all exempt would switch it off.
     boolean allExempt = !targets.isEmpty() && targets.stream().allMatch(this::isExempt);
     if (eachTarget && !allExempt && PoolTargets.isPlainRouter(pool)) {
-      return FencedPool.wrap(pool, () -> {
+      return FencedPool.wrap(pool, settings, () -> {
         DataSource target = PoolTargets.current(pool, this::isDeclared);
         return isDeclared(target) || target instanceof LeaseAwareDataSource ? target
             : FencedPool.aware(target, settings);
@@ -43,7 +43,7 @@ final class PoolBeans {
       withHiddenTargets.add(name);
     }
     DataSource aware = FencedPool.aware(pool, settings);
-    return FencedPool.wrap(pool, () -> aware);
+    return FencedPool.wrap(pool, settings, () -> aware);
   }
 
   /** Throws unless each name in fencekv.data-source has led to a pool. */
@@ -53,10 +53,21 @@ final class PoolBeans {
         beans.factory().getBean(name); // it may be lazy
       }
       if (!fenced.contains(name)) {
-        throw new IllegalStateException("fencekv.fenced-locks needs a DataSource, but none is "
-            + "named " + name + "\nSet fencekv.data-source to the name of the pool's bean.");
+        throw new IllegalStateException(
+            "fencekv.fenced-locks needs a DataSource, but " + explainMissing(name));
       }
     }
+  }
+
+  private String explainMissing(String name) {
+    List<String> pools = beans.namesOf(DataSource.class);
+    if (pools.isEmpty()) {
+      return "the application has none\nIf jobs write to PostgreSQL or MySQL with JDBC, make their "
+          + "pool a bean. Otherwise the starter can't fence them, so remove fencekv.fenced-locks. "
+          + "A dead job then keeps its lock until its lockAtMostFor is over.";
+    }
+    return "none is named " + name + "\nSet fencekv.data-source to the name of the pool's bean. "
+        + "The application has " + pools + ".";
   }
 
   List<String> gaps() {
