@@ -55,7 +55,7 @@ GO_TEST = $(if $(RACE),$(RACE_TEST),$(PLAIN_TEST))
 
 # The slowest packages start first.
 SLOWEST := ./cmd/fencekv ./cluster ./fsm ./internal/server ./httpapi
-SYSTEM := ./test/system ./test/durability ./test/fault ./test/clients ./test/clients/contract
+SYSTEM := ./test/system ./test/durability ./test/fault ./test/clients ./test/clients/contract ./test/clients/contract/network
 PACKAGES = $(SLOWEST) $(filter-out $(SLOWEST) $(SYSTEM),$(patsubst github.com/fencekv/fencekv/%,./%,$(shell $(GO) list -e ./...)))
 
 # make test leaves these to make test-long, except for its story. Any other package is quick.

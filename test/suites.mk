@@ -11,6 +11,10 @@ BULK := '^Test(WaitersKeepNoHolderOut|TerraformLargestState)$$'
 system/durability system/fault:
 	$(PLAIN_TEST) -count=1 ./test/$(@F)
 
+# Its cases run in real time, and the race detector would need more than two cores for them.
+system/clients/contract/network:
+	$(PLAIN_TEST) -count=1 ./test/clients/contract/network
+
 system/bulk:
 	$(PLAIN_TEST) -count=1 ./test/system -run $(BULK)
 

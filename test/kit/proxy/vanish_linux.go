@@ -3,6 +3,7 @@ package proxy
 import (
 	"errors"
 	"net"
+	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -16,18 +17,22 @@ func (p *TCP) Vanish(t *testing.T) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for l := range p.links {
-		raw, err := l.client.(*net.TCPConn).SyscallConn()
-		if err != nil {
-			t.Fatal(err)
-		}
-		var failed error
-		err = raw.Control(func(fd uintptr) {
-			// This filter drops every packet.
-			drop := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
-			failed = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &drop)
-		})
-		if err := errors.Join(err, failed); err != nil {
+		if err := dropPackets(l.client.(*net.TCPConn)); err != nil {
 			t.Fatal(err)
 		}
 	}
+}
+
+// dropPackets makes the kernel drop every packet that arrives for a socket.
+func dropPackets(socket syscall.Conn) error {
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var failed error
+	err = raw.Control(func(fd uintptr) {
+		drop := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
+		failed = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &drop)
+	})
+	return errors.Join(err, failed)
 }
