@@ -33,13 +33,13 @@ adminSecret: ""
 
 tls:
   secret: "" # has tls.crt, tls.key and ca.crt. Empty means NAME-tls
-  hosts: [] # more DNS names that clients use, such as a load balancer's
+  hosts: [] # more DNS names or IPv4 addresses that clients use, such as a load balancer's
   certManager:
     enabled: false # let cert-manager write that Secret. Its issuer must fill in ca.crt
     issuerRef: {} # such as {name: company, kind: ClusterIssuer}
     commonName: "" # if the issuer demands one. Most want one of the DNS names, such as NAME
     # algorithm (ECDSA, RSA or Ed25519), size, encoding and rotationPolicy. Empty means ECDSA with
-    # 256 bits, and RSA has 2048 by default.
+    # 256 bits, and RSA has 2048 by default. Browsers refuse Ed25519, so they couldn't open the console.
     privateKey: {}
 
 encryption:

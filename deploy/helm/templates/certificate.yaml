@@ -4,6 +4,15 @@
 {{- with get (dict "ECDSA" 256 "RSA" 2048) $key.algorithm -}}
   {{- $key = merge $key (dict "size" .) -}}
 {{- end -}}
+{{- $names := list -}}
+{{- $addresses := list -}}
+{{- range include "fencekv.hosts" . | splitList "," -}}
+  {{- if regexMatch `^\d+(\.\d+){3}$` . -}}
+    {{- $addresses = append $addresses . -}}
+  {{- else -}}
+    {{- $names = append $names . -}}
+  {{- end -}}
+{{- end -}}
 # All pods share this certificate. It is only for clients: between nodes, each one has its own key.
 apiVersion: cert-manager.io/v1
 kind: Certificate
@@ -17,9 +26,13 @@ spec:
   commonName: {{ toJson . }}
   {{- end }}
   dnsNames:
-    {{- include "fencekv.hosts" . | splitList "," | toYaml | nindent 4 }}
+    {{- toYaml $names | nindent 4 }}
     - "*.{{ include "fencekv.podDomain" . }}"
     - localhost # for kubectl exec and port-forward
+  {{- with $addresses }}
+  ipAddresses:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
   # Renew it before doctor warns, which is 30 days before its end.
   duration: 2160h
   renewBefore: 1080h

@@ -227,14 +227,15 @@ func TestChartRefuses(t *testing.T) {
 // the alerts don't see the nodes.
 func TestChartForOperators(t *testing.T) {
 	m, files := newChart(t).render(`
-tls: {hosts: [kv.example], certManager: {enabled: true, issuerRef: {name: company}}}
+tls: {hosts: [kv.example, 192.0.2.7], certManager: {enabled: true, issuerRef: {name: company}}}
 serviceMonitor: {enabled: true}`)
 	var certificate, monitor struct {
 		Spec struct {
-			SecretName string
-			DNSNames   []string
-			Selector   struct{ MatchLabels labels.Set }
-			Endpoints  []struct {
+			SecretName  string
+			DNSNames    []string
+			IPAddresses []string
+			Selector    struct{ MatchLabels labels.Set }
+			Endpoints   []struct {
 				Relabelings []struct{ TargetLabel, Replacement string }
 			}
 		}
@@ -243,10 +244,13 @@ serviceMonitor: {enabled: true}`)
 	check(t, yaml.Unmarshal([]byte(files["service-monitor.yaml"]), &monitor))
 
 	o := newOperator(t, "kubernetes")
-	m.apply(t, o.run(o.dir+"/setup.sh --name kv --namespace staging --host kv.example"))
+	m.apply(t, o.run(o.dir+"/setup.sh --name kv --namespace staging --host kv.example --host 192.0.2.7"))
 	want := parseCertificate(t, string(m.secrets[certificate.Spec.SecretName]["tls.crt"])).DNSNames
 	if diff := cmp.Diff(want, slices.Sorted(slices.Values(certificate.Spec.DNSNames))); diff != "" {
 		t.Errorf("names (-setup.sh +Certificate):\n%s", diff)
+	}
+	if diff := cmp.Diff([]string{"192.0.2.7"}, certificate.Spec.IPAddresses); diff != "" {
+		t.Errorf("addresses (-want +got):\n%s", diff)
 	}
 	if strings.Contains(files["statefulset.yaml"], "--tls-client-ca") {
 		t.Error("the nodes trust client certificates from cert-manager's issuer")
