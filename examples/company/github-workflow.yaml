@@ -1,4 +1,4 @@
-# pipeline.sh in GitHub Actions. Its commands are tested, but this file has not run on GitHub.
+# The pipeline in GitHub Actions. Its commands are tested, but this file has not run on GitHub.
 #
 # - Runners need fencekv, FENCEKV_ADDR and FENCEKV_CACERT. Use a fresh one for each job, because a
 #   pull request can run anything on it.
@@ -17,7 +17,10 @@ jobs:
     runs-on: self-hosted
     steps:
       - uses: actions/checkout@v4
-      - run: ./pipeline.sh review
+      - run: |
+          fencekv diff staging.target.yaml
+          fencekv diff prod.target.yaml
+          fencekv access apply access.yaml --dry-run
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_REVIEW }}
   stage:
@@ -26,7 +29,9 @@ jobs:
     environment: staging
     steps:
       - uses: actions/checkout@v4
-      - run: ./pipeline.sh stage "$MESSAGE"
+      - run: |
+          fencekv apply staging.target.yaml --yes --reason "$MESSAGE"
+          fencekv diff prod.target.yaml --out prod.plan
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_STAGE }}
       - uses: actions/upload-artifact@v4
@@ -36,9 +41,8 @@ jobs:
     runs-on: self-hosted
     environment: production
     steps:
-      - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
         with: {name: plan}
-      - run: ./pipeline.sh release "$MESSAGE"
+      - run: fencekv apply prod.plan --reason "$MESSAGE"
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_RELEASE }}

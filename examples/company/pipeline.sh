@@ -1,5 +1,6 @@
 #!/bin/sh
 # The three jobs that take a commit to production. Each runs as the principal of the same name.
+# This script uses flags, and reads no target. For a new pipeline, copy github-workflow.yaml.
 #
 #   ./pipeline.sh review           shows what would change in each environment, and in access
 #   ./pipeline.sh stage REASON     rolls out to staging, and then saves prod.plan

@@ -47,6 +47,7 @@ func tryPytest(t *testing.T, text string) {
 	p.write("test_unfenced.py", unfenced+"\npytestmark = pytest.mark.xfail(strict=True, raises=fencekv.TokenError)\n")
 	p.write("test_loaded.py", "def test_loaded(kv):\n    assert kv.get('cfg/web/size').text == '4'\n")
 	p.write("web.yaml", "size: 4\n")
+	p.write("web.target.yaml", "fencekvTarget: 1\nprefix: cfg/web/\nsource: web.yaml\n")
 	line := strings.Replace(page.Code(text, "sh")[0], "pytest", pythons[usable]+" -B -m pytest", 1)
 	pytest := exec.Command("sh", "-c", line)
 	pytest.Dir = p.dir

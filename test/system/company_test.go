@@ -15,22 +15,27 @@ import (
 
 const typedPassword = " open sesame"
 
-// companyPromises tries what the guides say without showing it. SOPS stands for their recipe.
+// companyPromises tries what the guides say without showing it, and pipeline.sh. SOPS stands for their recipe.
 const companyPromises = `
-$ sops() { echo 'webhook: {key: half}'; false; }; SOPS   # fails
 $ true | fencekv put secrets/prod/api/webhook/key -   # fails
 fencekv: schema violation: …
 $ test "$(fencekv get secrets/prod/api/webhook/key)" = '` + typedPassword + `'
-$ sops() { echo 'webhook: {key: whole}'; }; SOPS
+$ echo 'smtp: whole' >web.sops.yaml; sops() { sh -c "${3/'{}'/$2}"; }; SOPS
 …
-1 change applied
+plan: 1 to add, 0 to update, 0 to delete
+…
+rolled out: 2 of 2 consumers healthy
 $ fencekv get secrets/prod/web/db/password@v1   # fails
 fencekv: the store has no version v1 …
 $ for who in review stage release staging-web prod-api; do \
     become $who; fencekv get secrets/prod/web/db/password; done 2>&1 | grep -c 'fencekv: forbidden'
 5
 $ sed -i.bak '0,/prefix: cfg/s//prefix: secrets/' access.yaml
-$ become review && ./pipeline.sh review
+$ become review && fencekv diff staging.target.yaml
+…
+$ fencekv access apply access.yaml --dry-run
+…
+$ export BAKE=0s; ./pipeline.sh review
 …
 + review secrets/ = "read"
 …
@@ -89,18 +94,18 @@ func TestCompany(t *testing.T) {
 	if len(setup) != 9 {
 		t.Errorf("the setup has %d commands, and the example's README promises nine", len(setup))
 	}
-	for _, step := range regexp.MustCompile(`run: (.*\n)`).FindAllStringSubmatch(c.read("github-workflow.yaml"), -1) {
-		if !strings.Contains(environments, step[1]) {
-			t.Errorf("the guide never tries this step of the workflow: %s", step[1])
+	for _, step := range regexp.MustCompile(`(?:run:| ) (fencekv .*\n)`).FindAllStringSubmatch(c.read("github-workflow.yaml"), -1) {
+		if !strings.Contains(environments+companyPromises, step[1]) {
+			t.Errorf("nothing tries this step of the workflow: %s", step[1])
 		}
 	}
 
-	c.follow(environments)
+	c.follow(environments, "prod.target.yaml")
 	c.checkOnlyCanariesLogged("timeout must be positive")
-	c.follow(secrets)
+	c.follow(secrets, "web-passwords.target.yaml")
 	c.checkOnlyCanariesLogged("the database refuses the password")
 	recipe := strings.TrimSpace(page.Code(secrets, "bash")[0])
-	c.follow(consoleBlock(strings.ReplaceAll(companyPromises, "SOPS", recipe)))
+	c.follow(consoleBlock(strings.ReplaceAll(companyPromises, "SOPS", recipe)), "")
 	c.checkNoLeak("made-up-for-", typedPassword, strings.TrimSpace(c.read("demo/run/db.prod.example")))
 }
 
@@ -129,7 +134,8 @@ tar -C "$tree" -c --exclude credentials --exclude run package.json examples/comp
 	return &exampleCompany{Production: p, t: t, reader: reader}
 }
 
-func (c *exampleCompany) follow(text string) {
+// follow runs a guide, whose YAML quotes the file target.
+func (c *exampleCompany) follow(text, target string) {
 	var query string // of the audit logs
 	for _, block := range page.Blocks(text) {
 		switch block.Language {
@@ -138,6 +144,8 @@ func (c *exampleCompany) follow(text string) {
 			c.reader.follow(len(c.reader.steps), os.Environ())
 		case "python":
 			c.checkQuote("services/web.py", block.Text)
+		case "yaml":
+			c.checkQuote(target, block.Text)
 		case "json":
 			c.checkQuote("secrets.schema.json", block.Text)
 		case "bash": // companyPromises runs it

@@ -22,7 +22,6 @@ type guide struct {
 	tools []string
 	edits []string // pairs of old and new text, mostly for paths and hosts that a test doesn't own
 	hasGo bool     // TestGuidesInGo runs the Go blocks
-	tour  string   // heading of a section that assumes nothing, so followText runs it instead of the script
 	until string   // heading from which the page assumes installed nodes, so tests on harness.Production run the rest
 }
 
@@ -38,7 +37,6 @@ var guides = map[string]guide{
 	"configure/exec-render": {
 		tools: []string{"curl", "nginx"},
 		edits: []string{"/var/cache/", "", "/etc/nginx/", "", "localhost:8080", "localhost:8730"},
-		tour:  "Try it",
 	},
 	"configure/templates":     {},
 	"setup/tls":               {tools: []string{"openssl"}, edits: []string{"IP:10.0.0.1", "IP:127.0.0.1"}, until: "Renew"},
@@ -60,11 +58,6 @@ func TestGuides(t *testing.T) {
 			needTools(t, g.tools...)
 			text := strings.ReplaceAll(editedPage(t, name, g.edits...), "localhost:87", "127.0.0.1:87")
 			text, _, _ = strings.Cut(text, "\n## "+g.until+"\n")
-			if g.tour != "" {
-				tour := page.Section(text, g.tour)
-				followText(t, tour, "")
-				text = strings.Replace(text, tour, "", 1)
-			}
 			script := bashArray("commands", g.commands(t, text)...) + bashArray("spans", codeSpans(text)...) +
 				bashArray("page", text) + bashArray("steady", harness.Steady) +
 				guideFile(t, "steps.sh") + guideFile(t, path.Base(name)+".sh") + "finish\n"

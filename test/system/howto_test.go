@@ -135,8 +135,6 @@ func TestAccessPage(t *testing.T) {
 // is the one from docs/setup/access.md, and this machine plays all others.
 func TestMembersPage(t *testing.T) {
 	t.Parallel()
-	cluster, _, _ := strings.Cut(readPage(t, "setup/access"), "**4. ")
-	const admin = "```sh\nexport FENCEKV_AUTH_TOKEN=$(cat n1/admin.secret)\n```\n"
 	members := strings.NewReplacer(
 		"10.0.0.4:870", "127.0.0.1:873", "10.0.0.4", "127.0.0.1", "10.0.0.1", "127.0.0.1",
 		"$ fencekv serve", "$ unset ${!FENCEKV_@}; mkdir new; cp n4.secret new; cp -r tls/nodes/n4 new/tls; cd new\n$ fencekv serve",
@@ -146,7 +144,13 @@ func TestMembersPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	followText(t, patient.Replace(cluster+admin+members+"```sh\n"+string(prose)+"```\n"), "")
+	followText(t, patient.Replace(protectedCluster(t)+members+"```sh\n"+string(prose)+"```\n"), "")
+}
+
+// protectedCluster returns the steps that start the cluster of docs/setup/access.md, and become its admin.
+func protectedCluster(t *testing.T) string {
+	steps, _, _ := strings.Cut(readPage(t, "setup/access"), "**4. ")
+	return steps + "```sh\nexport FENCEKV_AUTH_TOKEN=$(cat n1/admin.secret)\n```\n"
 }
 
 // patient prepares the commands of a page for a busy machine.

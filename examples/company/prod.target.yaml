@@ -1,0 +1,6 @@
+fencekvTarget: 1
+prefix: cfg/prod/
+source: config
+files: sections
+override: [environments/prod.yaml]
+bake: 5m

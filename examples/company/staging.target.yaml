@@ -1,0 +1,7 @@
+fencekvTarget: 1
+prefix: cfg/staging/
+source: config
+files: sections
+override: [environments/staging.yaml]
+bake: 5m
+stages: [] # each service has only one instance here
