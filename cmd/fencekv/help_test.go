@@ -2,6 +2,8 @@ package main
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -35,6 +37,35 @@ func TestHelpFits(t *testing.T) {
 			if utf8.RuneCountInString(line) > 80 {
 				t.Errorf("%s is too wide: %s", typed, line)
 			}
+		}
+	}
+}
+
+// If this fails, people must scroll past special cases to find an example, or find those cases nowhere.
+func TestHelpLeavesOutDetails(t *testing.T) {
+	root, dir := rootCommand(&cli.App{}), t.TempDir()
+	cli.Walk(root, func(cmd *cobra.Command) {
+		shown, _ := typeLine(t, cmd.CommandPath()+" --help")
+		if summary, _, _ := strings.Cut(shown, "\nUsage:"); strings.Count(summary, "\n") > 24 {
+			t.Errorf("%s --help fills a screen before its usage. Put special cases after help.Details", cmd.CommandPath())
+		}
+	})
+
+	const specialCase = "consul kv export"
+	if shown, _ := typeLine(t, "fencekv apply --help"); strings.Contains(shown, specialCase) || !strings.Contains(shown, "man fencekv-apply") {
+		t.Errorf("want a pointer to the man page instead of special cases:\n%s", shown)
+	}
+	typeLine(t, "fencekv man "+dir)
+	man, err := os.ReadFile(filepath.Join(dir, "fencekv-apply.1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{"man page": string(man), "reference": help.CommandsPage(root)} {
+		if !strings.Contains(text, specialCase) {
+			t.Errorf("the %s lacks the special cases", name)
+		}
+		if strings.Contains(text, help.Details) {
+			t.Errorf("the %s shows help.Details, which needs a line to itself", name)
 		}
 	}
 }

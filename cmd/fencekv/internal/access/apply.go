@@ -14,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
@@ -49,17 +50,13 @@ secrets. Others stay as they are, unless you give --prune, which revokes them.
 Even then, admin and you stay. The output of fencekv access ls -o json is such a
 file. With --prune, the command asks first. A script must pass --yes.
 
-Issuers are optional, and may have maxTtlMs and the text of their ca or keys.
-Those in the file get exactly its mappings. If it has issuers, --prune removes
-the others. An issuer for people also has:
-
-      signOn: {returnUrls: [https://kv.example.com/ui/]}
-      groups:
-        - {group: billing, principal: bill}
-
 With --secrets-dir, each principal that the file creates gets a secret for 90
 days, in the new file NAME.secret. Those with subjects or a mapping get none,
-and neither do disabled ones. The plan lists the secrets, also with --dry-run.`,
+and neither do disabled ones. The plan lists the secrets, also with --dry-run.
+` + help.Details + `
+Issuers are optional, and may have maxTtlMs and the text of their ca or keys.
+Those in the file get exactly its mappings. If it has issuers, --prune removes
+the others. See docs/setup/people.md for an issuer with groups.`,
 		Example:           "  fencekv access apply access.yaml --dry-run",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteFiles),

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -193,12 +194,13 @@ NAME is a principal. Its grants, secrets, mappings and locks end, and so do the
 client certificates that were issued until now. A new grant enables it again,
 but all of these stay void.
 
-The store keeps the name for that. With --forget it does not. Only use that if
-there are no certificates, because they would count again after a new grant.
-
 NAME may also be the name or ID of a person. Case counts only if several names
 match. All their sessions end. They can sign in again while the provider lets
-them.`,
+them.
+` + help.Details + `
+The store keeps the name of a revoked principal, unless you pass --forget. Only
+use that if there are no certificates, because they would count again after a
+new grant.`,
 		Example:           "  fencekv access revoke bill",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/ops/load"
@@ -61,7 +62,7 @@ The keys are PREFIX/0, PREFIX/1 and so on. bench put holds the lock of PREFIX/.
 The keys it has written are deleted at the end, also after Ctrl-C, unless you
 give --keep. After that the store refuses writes without a token under PREFIX/,
 so give --plain another prefix.
-
+` + help.Details + `
 bench uses the Go client, which sends many calls over one connection. With
 --http it sends plain HTTP requests instead, as curl does. The Go client retries
 until --timeout, so an overloaded node shows as slow operations first.
@@ -75,11 +76,8 @@ If you run bench on the same machine as a node, the two compete for the
 processor. So bench also prints how much processor time it used itself.
 
 With access control, the row "throttled" says if a limit of your principal has
-slowed the run: "inFlight" for requests at once, or "rate" for writes a second.
-To raise one, set it under "limits" in the file of fencekv access apply.
-Without a "rate" of its own, a principal is slowed only if it uses up the
-request records. It is better then to raise --max-requests and --max-size of the
-nodes. bench needs the right metrics or members to find the nodes.`,
+slowed the run. docs/reference/limits.md says how to raise it. bench needs the
+right metrics or members to find the nodes.`,
 		Example:   "  fencekv bench put --clients 16 --duration 30s",
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
 		ValidArgs: kinds,

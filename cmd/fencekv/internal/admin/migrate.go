@@ -25,10 +25,8 @@ func MigrateCommand(a *cli.App) *cobra.Command {
 		Long: `Convert a data directory of release 0.1.0. Stop all nodes first. Without
 --yes, migrate only shows what it would do.
 
-Run it without --yes on each node. Choose the one with the highest term, and
-among equal terms the one with the highest entry. With --yes that node becomes
-a new cluster of one, with all keys, locks and tokens. Start the others with
---join and an empty data directory.
+Convert only one node, and let the others join it. Follow the steps in
+docs/operate/upgrade-older.md.
 
 The old binary applies the old log, on a copy and on loopback only. The
 original stays in the data directory, under format1. If the command is

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/rollout"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
@@ -22,41 +23,35 @@ func ApplyCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "apply TARGET  |  apply FILE|DIR|- PREFIX/  |  apply PLAN|-",
 		Short: "Write a file of configuration to the keys under a prefix",
-		Long: `Write a file of configuration to the keys under a prefix. It can also be a
-directory with one file for each key. See what would change with fencekv diff.
+		Long: `Write configuration from files to the keys under a prefix, in one transaction.
+To see the changes first, run fencekv diff.
 
-` + targetHelp + `
+TARGET is a YAML file that names the files and their prefix. By default, apply
+then deletes the keys that the files lack, tries the change on one instance of
+each service for a minute, and undoes it if that fails. See
+docs/configure/targets.md.
 
-Keys that are not in the file stay, unless you give --prune. With --prune, apply
-shows the plan and asks first. A script must pass --yes. An empty file is
-refused, because it would delete everything. Keys that expire are no part of
-the tree: they stay, unless the file names them.
+With FILE and PREFIX/ instead, apply deletes keys only with --prune, and undoes
+a change that breaks a service only with --rollout.
 
-The store keeps the types and names of YAML, JSON and TOML. --record-kinds also
-adds them to unchanged keys that have none. With other formats, a key keeps its
-type if the text fits. So it does if the file quotes all unchanged numbers and
-booleans, like an export without --typed, unless you give --record-kinds. A null
-or an empty section is deleted when the file fills it.
-
-All changes are one transaction, so readers see all of them or none. It can
-have 4,000 changes and 4 MiB. --in-parts allows more, in several transactions,
-and reads an export of any size. The history has them as one change.
+PLAN is a file from fencekv diff --out. apply makes exactly its changes, or
+exits with 4 if anything under the prefix has changed since.
+` + help.Details + `
+With --prune, apply shows the plan and asks first. A script must pass --yes. An
+empty file is refused, because it would delete everything. Keys that expire
+stay, unless the file names them.
 
 If the store would refuse the changes, apply says why and writes nothing.
 Otherwise it takes the lock of the prefix, or uses the token you give.
 
-` + sourceHelp + `
-
 ` + rollout.Help + `
 
-PLAN is a file from fencekv diff --out PLAN. apply makes exactly its changes,
-without a question. If anything under the prefix has changed since, it says who
-changed what, and exits with code 4. A plan is never applied twice.
+FILE can also be the output of consul kv export, or of etcdctl get --prefix -w
+json. Its keys must be under PREFIX/ unless you give --from, and Consul's flags
+are left out. --in-parts reads an export of any size.
 
-FILE can also be the output of consul kv export, or of etcdctl get --prefix
--w json. Its keys keep their names, without a leading slash, and must be under
-PREFIX/ unless you give --from. The plan lists what is left out: locks, keys
-with a lease, folders and flags.`,
+See docs/configure/files.md for formats and types, and docs/reference/trees.md
+for large changes, copies and excluded keys.`,
 		Example:           "  fencekv apply prod.target.yaml\n  fencekv apply web.yaml app/web/ --reason 'raise the limits'\n  fencekv apply --from-prefix app/staging/ app/prod/ --exclude db/\n  fencekv apply web.plan\n  etcdctl get --prefix /app/ -w json >app.json && fencekv apply app.json app/",
 		Args:              in.checkArgs,
 		ValidArgsFunction: cli.ByPosition(cli.CompleteFiles, cli.CompleteKeys(a)),

@@ -15,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/rollout"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
@@ -45,12 +46,8 @@ func DiffCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "diff TARGET|PLAN  |  diff FILE|DIR|- PREFIX/  |  diff OLD [NEW]",
 		Short: "Show what apply would change, or how two trees or versions differ",
-		Long: `Show what apply would change. If the store would refuse the changes, diff says
-why and exits with code 1, also with --exit-code.
-
-` + targetHelp + `
-
-` + sourceHelp + `
+		Long: `Show what fencekv apply would change, for the same target or files. If the store
+would refuse the changes, diff says why and exits with 1, also with --exit-code.
 
 --out saves the plan for fencekv apply PLAN. diff PLAN shows a saved plan, and
 then checks that it can still be applied.
@@ -61,9 +58,11 @@ present. fencekv history lists the versions and revisions.
   KEY@v3            a version of a key
   PREFIX/@REVISION  a tree at a revision
   PREFIX/           a tree now; write PREFIX/@now if a directory has that name
-
+` + help.Details + `
 Values that a schema marks as writeOnly are hidden. A saved plan contains the
-new ones in plain text, but not the old ones.`,
+new ones in plain text, but not the old ones.
+
+See docs/reference/trees.md for --from-prefix, --override and --exclude.`,
 		Example: `  fencekv diff prod.target.yaml --out prod.plan
   fencekv diff base.yaml app/prod/ --override prod.yaml
   fencekv diff --from-prefix app/staging/@17 app/prod/ --out prod.plan

@@ -13,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
@@ -30,9 +31,12 @@ func ExportCommand(a *cli.App) *cobra.Command {
 		Short: "Write the keys under a prefix to a file",
 		Long: `Write the keys under a prefix as YAML, JSON, TOML, .env or .properties, all as
 of one revision. The name of FILE or --format says which. Without FILE they go
-to standard output. Only the owner can read a new file, unless --mode says
-otherwise.
+to standard output. Pass --typed, or numbers and booleans become text.
 
+With --prefix several times, export merges the prefixes as exec and render do:
+a key under a later one wins. --show-layers lists the prefix that each value
+comes from, and hides the values that a schema marks as writeOnly.
+` + help.Details + `
 apply reads the same bytes back, and with --typed the same types and names. JSON
 lists are written as lists, binary values as base64, and other content types
 beside their values. A .env or .properties file can hold none of these, and a
@@ -41,11 +45,7 @@ each value that python-dotenv or Node.js may read differently. All other values
 are text, unless you pass --typed. That gives the types and names that were
 applied, and guesses only for keys without a recorded type. Unlike the document
 that programs get, it marks binary values and content types, and has the
-keys that expire. An export that drops types or names warns of it.
-
-With --prefix several times, export merges the prefixes as exec and render do:
-a key under a later one wins. --show-layers lists the prefix that each value
-comes from, and hides the values that a schema marks as writeOnly.`,
+keys that expire. An export that drops types or names warns of it.`,
 		Example:           "  fencekv export app/web/ web.yaml --typed\n  fencekv export --prefix app/defaults/ --prefix app/web/ --show-layers",
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a), cli.CompleteFiles),
 		Args: func(cmd *cobra.Command, args []string) error {

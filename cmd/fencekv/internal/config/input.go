@@ -19,10 +19,6 @@ import (
 	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
-const targetHelp = `TARGET is a YAML file that names the files, their prefix, and how changes are
-rolled out. By default, it deletes the keys that the files lack, and rolls out
-in stages with a bake of one minute. See docs/configure/targets.md.`
-
 // input is what diff and apply make a plan from: a source, a target that names one, or a saved plan.
 type input struct {
 	source source

@@ -19,13 +19,6 @@ import (
 	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
-const sourceHelp = `--from-prefix takes the place of FILE. It copies the values and types of another
-prefix, or with OTHER/@REVISION those that it had then. --override merges a file
-on top: its keys win, and a list is replaced whole. --exclude leaves keys alone,
-also with --prune. Its pattern names a key or a section without the prefix, and
-* stands for any text. While a pattern matches no key, a plan is refused if
---prune deletes keys, or if another spelling would spare a key that it changes.`
-
 // source is where diff and apply get the wanted keys from.
 type source struct {
 	name   string   // a path, or else the value of --from-prefix

@@ -48,15 +48,13 @@ func ExecCommand(a *cli.App) *cobra.Command {
 app/, the key app/db/host becomes DB_HOST, and also db__host as in a .env file
 unless that is set already. All values are of one revision. A null is empty.
 
-fencekv replaces itself with the command, which keeps its process ID. With
---watch, fencekv keeps running and restarts the command when the values have
-changed: the command gets SIGTERM, and after --kill-after SIGKILL. Signals for
-fencekv are passed on to it.
+With --watch, fencekv restarts the command when the values change, one instance
+after another. If it fails with the new values, it gets the old ones back, and
+the other instances don't try them.
 
-Instances with the same prefix restart one after another, each when the one
-before is healthy. If the command does not work with new values, it gets the old
-ones back, and the other instances don't try the new ones.
-
+Exit code: the command's own (128 + N if signal N killed it), else 125 fencekv
+failed, 126 the command cannot run, 127 no such command.
+` + help.Details + `
 With --signal, a change sends that signal to the command and its children
 instead of restarting it, at all instances at once. Its environment stays as it
 was, so the command must read the new values itself.
@@ -65,10 +63,6 @@ was, so the command must read the new values itself.
 is compared with the key without the prefix. * stands for any text, also with
 slashes, ? for one character, and [a-z] for one of a range. With --exclude, a
 pattern that ends in a slash covers its whole section.
-
-With --cache the values are kept in a file, and used if the cluster can't be
-reached at the start, or was replaced by one that lacks the keys. With --watch
-they are also used if the command does not work with the current ones.
 
 If a key can't be a variable, the command is not started, and a running one
 stays as it is. The error names the key. This happens if
@@ -81,8 +75,8 @@ stays as it is. The error names the key. This happens if
 The command runs without a shell. It does not see the credential in
 ` + cli.EnvAuthToken + `, except with --keep-credential.
 
-Exit code: the command's own (128 + N if signal N killed it), else 125 fencekv
-failed, 126 the command cannot run, 127 no such command.`,
+Without --watch, fencekv replaces itself with the command, which keeps its
+process ID. See docs/configure/exec-render.md for signals, turns and --cache.`,
 		Example: "  fencekv exec --prefix app/web/ --watch -- ./server",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.ArgsLenAtDash() != 0 || len(args) < 1 {

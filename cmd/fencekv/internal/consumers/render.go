@@ -15,6 +15,7 @@ import (
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/masking"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
@@ -63,9 +64,12 @@ one revision. The FILE - is standard output. In a template:
 
 The manual's page docs/configure/templates.md lists all functions.
 
-Only the owner can read a new file, unless --mode says otherwise. A file that
-exists is replaced in one step and keeps its owner, group, mode and ACL. If this
-user can't give it those, render warns. It is left alone if it would not change.
+With --watch, render follows each change. --check tests the new file, and --exec
+reloads your program, at one instance after another.
+` + help.Details + `
+A file that exists is replaced in one step and keeps its owner, group, mode and
+ACL. If this user can't give it those, render warns. It is left alone if it
+would not change.
 
 --check is run by sh before any file is replaced, with the path of each new
 content in $1, and prevents it by failing. --exec is run by sh afterwards. If
@@ -75,10 +79,7 @@ credential in ` + cli.EnvAuthToken + `.
 
 With --watch this happens again for every change that has settled. What fails
 then is reported and tried again, as often as the MAX of --wait says. SIGHUP
-makes it read the templates again.
-
-With --watch and --exec, instances with the same prefix replace their files one
-after another. If --exec fails at one, the others wait until it succeeds there.`,
+makes it read the templates again.`,
 		Example: "  fencekv render --prefix app/web/ nginx.tmpl:nginx.conf --watch",
 		Args:    cobra.MinimumNArgs(1),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {

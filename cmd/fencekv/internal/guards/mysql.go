@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
 )
@@ -34,7 +35,7 @@ lacks comes from MYSQL_USER, MYSQL_PWD, MYSQL_HOST, MYSQL_TCP_PORT,
 MYSQL_UNIX_PORT and MYSQL_DATABASE. A holder's command gets its account in the
 same variables, so a nested lock needs its own URL. Others can see a password in
 an argument, so prefer the variables.
-
+` + help.Details + `
 A URL can have the options socket, ssl-ca, ssl-cert, ssl-key and ssl-mode:
 DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY. The default is the
 last one with ssl-ca, and otherwise PREFERRED.
@@ -60,15 +61,15 @@ gets an account that can change them. protect revokes nothing, but lists the
 other accounts that can write. Run it again to add a runner, to change
 --shared-with, or to upgrade the guard.
 
-protect then rehearses a takeover with a spare account, and fails if a right is
-missing. That disturbs no holder. The SQL of --print has no rehearsal, so run
-fencekv mysql status after it.
-
 Run it as root, or with these rights:
   - all on the database fencekv and on those of the tables, with GRANT OPTION
   - SELECT, TRIGGER, PROCESS and CREATE USER on *.*
   - in MariaDB, CONNECTION ADMIN, and UPDATE on mysql.*
   - in MySQL, CONNECTION_ADMIN, ROLE_ADMIN and EVENT
+` + help.Details + `
+protect then rehearses a takeover with a spare account, and fails if a right is
+missing. That disturbs no holder. The SQL of --print has no rehearsal, so run
+fencekv mysql status after it.
 
 On Amazon RDS, the procedure mysql.rds_kill replaces CONNECTION ADMIN.
 
@@ -139,10 +140,9 @@ func mysqlRepair(a *cli.App, e engine) *cobra.Command {
 		Long: `Upgrade the guard in place, and rehearse a takeover of each lock. Each table
 keeps its lock and its settings, and holders can continue.
 
-A trigger, view, routine or event that a holder creates stops working when the
-holder's account is dropped. repair gives it the definer fencekv_ID_definer, a
-role with the rights of a holder, and changes nothing else about it. A repaired
-event runs again, without the lock.
+repair also mends the triggers, views, routines and events that holders have
+created, see docs/develop/mysql.md. It changes only their definer, to
+fencekv_ID_definer. A repaired event runs again, without the lock.
 
 Run it as root, or as the administrator who first ran protect. To mend an object
 in MySQL, that account also needs SET_ANY_DEFINER.`,

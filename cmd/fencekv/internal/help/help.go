@@ -14,6 +14,10 @@ import (
 
 const helpColumns = 80
 
+// Details is a line that divides the Long text of a command. --help shows only the part before it,
+// which has what most people need. The man page and the reference also have the special cases after it.
+const Details = "\f"
+
 // CommandGroups is the overview in fencekv --help.
 var CommandGroups = []struct{ title, Commands string }{
 	{"Try it", "dev demo"},
@@ -108,13 +112,18 @@ func helpText(cmd *cobra.Command) string {
 	}
 	flags := cmd.LocalFlags()
 	_ = flags.MarkHidden("help") // fails only if cobra has not added the flag yet
-	return description(cmd) + "\n\n" + joinSections([]section{
+	summary, details := description(cmd)
+	footer := "For --addr, --output and the other global flags, see: fencekv help flags"
+	if details != "" {
+		footer = "Special cases: man " + manName(cmd) + ", or docs/reference/commands.md\n" + footer
+	}
+	return summary + "\n\n" + joinSections([]section{
 		{"Usage", "  " + synopsis(cmd)},
 		{"Aliases", "  " + strings.Join(cmd.Aliases, ", ")},
 		{"Commands", summaries(cmd.Commands())},
 		{"Examples", ExamplesOf(cmd)},
 		{"Flags", flags.FlagUsagesWrapped(helpColumns)},
-	}) + "\n\nFor --addr, --output and the other global flags, see: fencekv help flags"
+	}) + "\n\n" + footer
 }
 
 type section struct{ title, body string }
@@ -134,7 +143,11 @@ func globalFlagsHelp(root *cobra.Command) string {
 	return strings.TrimRight(root.PersistentFlags().FlagUsagesWrapped(helpColumns), "\n")
 }
 
-func description(cmd *cobra.Command) string { return cmp.Or(cmd.Long, cmd.Short+".") }
+// description returns the parts of a command's text before and after Details.
+func description(cmd *cobra.Command) (summary, details string) {
+	summary, details, _ = strings.Cut(cmp.Or(cmd.Long, cmd.Short+"."), "\n"+Details+"\n")
+	return summary, details
+}
 
 // hasLayout reports whether a paragraph has indented lines, and so must not be wrapped again.
 func hasLayout(paragraph string) bool { return strings.Contains("\n"+paragraph, "\n ") }

@@ -49,16 +49,18 @@ func manPage(cmd *cobra.Command) string {
 	if cmd.HasParent() {
 		last = section{"SEE ALSO", `\fBfencekv\fR(1) has the global flags and the exit codes.`}
 	}
+	summary, details := description(cmd)
 	var page strings.Builder
 	fmt.Fprintf(&page, ".TH %s 1 \"\" fencekv \"fencekv manual\"\n.nh\n.ad l\n", strings.ToUpper(manName(cmd)))
 	for _, s := range []section{
 		{"NAME", manName(cmd) + ` \- ` + roff(cmd.Short)},
 		{"SYNOPSIS", roff(synopsis(cmd))},
-		{"DESCRIPTION", roffParagraphs(description(cmd))},
+		{"DESCRIPTION", roffParagraphs(summary)},
 		{"ALIASES", strings.Join(cmd.Aliases, ", ")},
 		{"COMMANDS", commands.String()},
 		{"OPTIONS", flags.String()},
 		{"EXAMPLES", roffParagraphs(ExamplesOf(cmd))},
+		{"NOTES", roffParagraphs(details)},
 		last,
 	} {
 		if s.body != "" {

@@ -12,8 +12,9 @@ import (
 
 const commandsIntro = `# Command reference
 
-This page has the help of every command. [Command line](cli.md) explains what they have in
-common. The [global flags](#global-flags) and [exit codes](errors.md#exit-codes) apply to all.`
+This page has the help of every command, and its special cases. [Command line](cli.md) explains what
+they have in common. The [global flags](#global-flags) and [exit codes](errors.md#exit-codes) apply
+to all.`
 
 // CommandsPage returns the help of all commands as Markdown, for the manual.
 func CommandsPage(root *cobra.Command) string {
@@ -83,7 +84,8 @@ func commandBlocks(cmd *cobra.Command, shared sharedFlags, described map[string]
 // descriptionBlocks returns the description of cmd, or a link to an earlier command with the same one.
 // described has the first command of each description.
 func descriptionBlocks(cmd *cobra.Command, described map[string]*cobra.Command) (blocks []string) {
-	text := description(cmd)
+	summary, details := description(cmd)
+	text := strings.TrimSpace(summary + "\n\n" + details)
 	if first := described[text]; first != nil {
 		return []string{fmt.Sprintf("This works like [%s](#%s).", first.CommandPath(), manName(first))}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/sops"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -35,19 +36,18 @@ func PutCommand(a *cli.App) *cobra.Command {
 		Use:   "put KEY VALUE|-|@FILE",
 		Short: "Write a key",
 		Long: `Write a key. The value is the argument, the contents of a file with @FILE, or
-standard input with -. A file that ends in .json, .yaml or .yml is stored with
-the matching content type, unless you give --content-type. Empty input is stored
-with a warning, because the program that should have written it may have failed.
-
-A key keeps the type that a file or a schema gave it, if the text fits.
-Otherwise 1.20 is a number in a document, and true a boolean. --type states the
-type instead. put warns if a key loses its type, or if true or false becomes a
-string, as it does with the newline of echo.
+standard input with -.
 
 A fenced key needs the token of a lock that covers it. Inside fencekv lock, put
 uses the token of that lock. You can also give one with --fence-token. Without
 any, put takes the key's lock for the duration of the write, or refuses with
---no-lock.`,
+--no-lock.
+` + help.Details + `
+A file that ends in .json, .yaml or .yml is stored with the matching content
+type, unless you give --content-type. Empty input is stored with a warning,
+because the program that should have written it may have failed.
+
+A key keeps its type if the text fits. See docs/configure/files.md.`,
 		Example: `  fencekv put app/web/rps 100
   fencekv put app/web/tls false --type boolean
   fencekv put app/web/limits @limits.json --reason 'more traffic'

@@ -87,27 +87,17 @@ The command runs without a shell, with this stdin and these variables:
   PGAPPNAME            with --postgres, the token; see fencekv postgres --help
   MYSQL_USER, MYSQL_*  with --mysql, its own account; see fencekv mysql --help
 
-Signals are passed on. The lock is held until the command and all processes that
-it has started have exited, except daemons in their own session.
-
-If the cluster can't be reached, they all get SIGTERM some time (--grace) before
-the lease expires, and SIGKILL when it expires. If the lock is revoked, the next
-renewal notices it. Then they get SIGTERM at once, and SIGKILL after --grace.
-They are also stopped after --max-runtime, and if fencekv is killed.
-
-With --once-per or --run, a record under the lock has the newest run. A run is
-skipped if it has succeeded, or if a newer one has started. After a failure or a
-crash it starts again, so the command must be safe to repeat. The record is the
-key NAME@job if NAME is a prefix, and otherwise NAME. See locks ls --jobs.
-
-Set TZ to the time zone of your scheduler, the same on all machines, and keep
---wait below a period. To repeat a run after its period, name it with --at.
-Otherwise it counts as the current run, which is then skipped when it is due.
+The lock is held until the command and its children have exited. If the lock is
+lost, they get SIGTERM and then SIGKILL.
 
 Exit code: the command's own (128 + N if signal N killed it), or 0 if it was
 skipped. Else 120 success not recorded, 121 older --run, 122 --max-runtime over,
 123 lease lost, 124 wait over, 125 fencekv failed, 126 the command cannot run,
-127 no such command.`,
+127 no such command.
+` + help.Details + `
+With --once-per or --run, a run that has failed starts again, so the command
+must be safe to repeat. See docs/how-to/cron.md for time zones and --at, and
+docs/develop/lock.md for signals, daemons and the record of a job.`,
 		Example: `  fencekv lock jobs/report -- ./report.sh
   fencekv lock jobs/report -- fencekv put jobs/report done
   fencekv lock cron/report/ --once-per 1d --wait 2h -- ./report

@@ -190,13 +190,8 @@ func GcCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "gc KEY|PREFIX/",
 		Short: "Delete uploaded files that nothing points at",
-		Long: `Delete the uploads of KEY, or of all keys under PREFIX/, that nobody needs. A
-file stays while any key or kept version names it, so rollbacks and copies of
-a pointer keep working. It also stays for --grace after it was uploaded or
-replaced, and after a restore. The uploads of other clusters stay, too.
-
-gc uses the token you give, or takes the lock of each key. With access control
-it needs the right read on the whole store.
+		Long: `Delete the uploads of KEY, or of all keys under PREFIX/, that no key or kept
+version names. See docs/develop/publish.md for the exact rules and the rights.
 
 If one key can't be collected, for example because it is locked, the others
 still are. The exit code is then that of the first failure.`,

@@ -47,15 +47,15 @@ back within two seconds of the store's return.
 If NAME ends in a slash, the value completes the key: web/10.0.0.7:8080. A value
 that doesn't look like an address is replaced there by its hash.
 
+Exit code: the command's own (128 + N if signal N killed it), else 125 fencekv
+failed, 126 the command cannot run, 127 no such command.
+` + help.Details + `
 The command runs without a shell, and can't read from the terminal. Signals are
 passed on. At SIGTERM, SIGINT or SIGQUIT the key goes first, and the command
 gets the signal after --drain. A second Ctrl-C skips that wait. If the command
 exits, the key goes at once. If fencekv is killed, the command ends, too.
 While somebody holds a lock above the key, it can neither come nor go.
-Without a command, the key stays until fencekv gets SIGTERM or SIGINT.
-
-Exit code: the command's own (128 + N if signal N killed it), else 125 fencekv
-failed, 126 the command cannot run, 127 no such command.`,
+Without a command, the key stays until fencekv gets SIGTERM or SIGINT.`,
 		Example: `  fencekv register web/ --value 10.0.0.7:8080 -- ./server
   fencekv register db/ --value 10.0.0.8:5432 --check pg_isready`,
 		Args: func(cmd *cobra.Command, args []string) error {

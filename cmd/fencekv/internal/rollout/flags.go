@@ -24,15 +24,7 @@ old values back with the same token and exits with 9. It also exits with 9 after
 fencekv rollout abort. In two cases it exits with 9 and undoes nothing: if this
 run has changed no keys, and if earlier failures keep consumers from testing the
 change. With FENCEKV_COMPAT=0.5, it undoes such an untested change.
-
-With --stages each,25%, one consumer of each service gets the change, then a
-quarter of all, and then the rest. A size can also be a number. Each stage has
-its own --check and --bake. The other consumers keep the previous values, but
-plain reads see the change at once.
-
-With --repeat-trial, you can deploy or scale in meanwhile. If a consumer ends
-without reporting a failure, a successor takes its place, and the bake begins
-again. A second such end in the same place fails the rollout.`
+See docs/configure/rollouts.md for --stages and --repeat-trial.`
 
 // Flags are the flags of apply --rollout.
 type Flags struct {

@@ -29,6 +29,13 @@ func AdviseHistory(prefix string) string {
 	return "To find a change to undo: " + shell.Command("fencekv history %s", prefix)
 }
 
+// plainReasons rewords some values of Cause.NoUndo for people. Nodes keep their text, because scripts read the JSON.
+var plainReasons = map[string]string{
+	"the service is not known to have run for long with any keys": "no earlier values are known to be good. The service's log may show why it crashes",
+	"its keys have been written again since":                      "a later change has written the same keys",
+	"no rollback takes back only that change":                     "a rollback would undo other changes, too",
+}
+
 // AdviseCauses names each cause, and says how to undo it or why there is no advice.
 func AdviseCauses(ctx context.Context, caller *cli.Caller, causes []wire.Cause) string {
 	var lines []string
@@ -53,7 +60,7 @@ func AdviseCauses(ctx context.Context, caller *cli.Caller, causes []wire.Cause) 
 		case r != nil:
 			lines = append(lines, "The pipeline is about to undo its change")
 		case c.NoUndo != "":
-			lines = append(lines, "No undo is advised, because "+c.NoUndo)
+			lines = append(lines, "No undo is advised, because "+cmp.Or(plainReasons[c.NoUndo], c.NoUndo))
 		}
 	}
 	return strings.Join(lines, "\n")
