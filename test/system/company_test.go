@@ -104,6 +104,10 @@ func TestCompany(t *testing.T) {
 	c.checkOnlyCanariesLogged("timeout must be positive")
 	c.follow(secrets, "web-passwords.target.yaml")
 	c.checkOnlyCanariesLogged("the database refuses the password")
+	for _, code := range []string{"values_written", "values_erased"} {
+		query := `jq -r 'select(.principal == "security" and .keys == ["secrets/prod/web/db/password"]) | .code' /var/log/fencekv/audit.log`
+		harness.Await(t, "an audit log to have "+code, func() bool { return strings.Contains(c.onAll(query), code) })
+	}
 	recipe := strings.TrimSpace(page.Code(secrets, "bash")[0])
 	c.follow(consoleBlock(strings.ReplaceAll(companyPromises, "SOPS", recipe)), "")
 	c.checkNoLeak("made-up-for-", typedPassword, strings.TrimSpace(c.read("demo/run/db.prod.example")))
@@ -142,8 +146,6 @@ func (c *exampleCompany) follow(text, target string) {
 		case "console":
 			c.reader.steps = page.Steps(block.Text)
 			c.reader.follow(len(c.reader.steps), os.Environ())
-		case "python":
-			c.checkQuote("services/web.py", block.Text)
 		case "yaml":
 			c.checkQuote(target, block.Text)
 		case "json":

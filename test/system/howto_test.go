@@ -22,7 +22,7 @@ func TestHowTo(t *testing.T) {
 			needTools(t, tools...)
 			// The test may run at midnight, which matters only without --at.
 			text := strings.NewReplacer("--once-per 1d --at", "--once-per 1d --at", "--once-per 1d", "--once-per 366d").Replace(readPage(t, "how-to/"+name))
-			followText(t, text+deaths[name], "")
+			followText(t, text+deaths[name], saveSlowScript)
 		})
 	}
 }
@@ -34,8 +34,21 @@ func TestRolloutsPage(t *testing.T) {
 	followPage(t, "configure/rollouts", "")
 }
 
-// deaths continues recipes with a holder that is killed.
+// deaths continues recipes with a holder that is killed or frozen.
 var deaths = map[string]string{
+	"cron": consoleBlock(`
+$ fencekv lock cron/sum/ --once-per 1d --ttl 3s --on-lost keep -- sh slow.sh fencekv put cron/sum/out A
+Press Enter
+<Ctrl-Z>
+$ fencekv lock cron/sum/ --once-per 1d -- fencekv put cron/sum/out B
+…
+$ fg   # fails
+<Enter>
+…
+fencekv: stale owner: token … is stale on "cron/sum/out": …
+$ fencekv get cron/sum/out
+B
+`),
 	"task-queue": consoleBlock(`
 $ fencekv put queue/5 '{"n":5}' --if-absent
 …

@@ -3,6 +3,7 @@ package help
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -42,10 +43,9 @@ func CommandsPage(root *cobra.Command) string {
 
 const settingsIntro = `# Node settings
 
-These are the settings of [fencekv serve](commands.md#fencekv-serve). Each is a flag, an environment
-variable, and a key in the YAML file --config. The key is the flag's name without the leading
-dashes. Only --config itself can't be in the file. A flag overrides the environment, which
-overrides the file. [Run a node](serve.md) explains more.`
+These are the settings of [fencekv serve](commands.md#fencekv-serve). In the YAML file --config,
+a key is the flag's name without the leading dashes. Only --config itself can't be there.
+[Run a node](serve.md) explains more.`
 
 // SettingsPage returns the flags of serve as Markdown, each with its environment variable.
 func SettingsPage(serve *cobra.Command, variableOf func(flag string) string) string {
@@ -100,10 +100,11 @@ func descriptionBlocks(cmd *cobra.Command, described map[string]*cobra.Command) 
 	return blocks
 }
 
-// hasTellingExample reports whether the examples show more than the synopsis. The command with at most
-// one argument doesn't.
+// hasTellingExample reports whether the examples show more than the synopsis. One line that only fills in
+// its placeholders doesn't.
 func hasTellingExample(cmd *cobra.Command) bool {
-	return len(strings.Fields(cmd.Example)) > len(strings.Fields(cmd.CommandPath()))+1
+	isNew := func(flag string) bool { return !strings.Contains(cmd.Use, flag) }
+	return strings.ContainsAny(cmd.Example, "\n#") || slices.ContainsFunc(flagName.FindAllString(cmd.Example, -1), isNew)
 }
 
 // hasSettingsPage reports whether SettingsPage describes the flags of cmd.
