@@ -218,7 +218,7 @@ func (d declarations) missing(text string) (found []string) {
 	}
 	for _, match := range codeName.FindAllStringSubmatch(text, -1) {
 		parts := strings.Split(match[1], ".")
-		if parts[0] == "raft" || d.files[match[1]] {
+		if parts[0] == "raft" || d.files[match[1]] || path.Ext(match[1]) == ".yaml" {
 			continue // not ours, or a file
 		}
 		for i, part := range parts {
