@@ -130,10 +130,15 @@ func (g *accessGap) lockedOut() []string {
 }
 
 // lostMappings gives a command for each mapping that even --access doesn't add.
-func (g *accessGap) lostMappings() []string {
+func (g *accessGap) lostMappings() (lines []string) {
 	var commands []string
 	for saved := range g.saved.Issuers() {
 		running, hasIssuer := g.issuers[saved.Name]
+		if hasIssuer && running.URL != saved.URL {
+			lines = append(lines, fmt.Sprintf("warning: the issuer %s has another URL in the backup, and a restore adds none of its mappings. "+
+				"The same group or subject may mean other people here, so check each before you map it.", saved.Name))
+			continue
+		}
 		isLost := func(principal string) bool {
 			p, hasPrincipal := g.principals[principal]
 			leftOut := hasIssuer || hasPrincipal
@@ -151,12 +156,12 @@ func (g *accessGap) lostMappings() []string {
 		}
 	}
 	if len(commands) == 0 {
-		return nil
+		return lines
 	}
-	return append([]string{
+	return slices.Concat(lines, []string{
 		"warning: some groups or subjects lose their role, even with --access. A restore adds no mapping to a principal or an issuer that the cluster already has.",
 		"If they should keep their role, run this after the restore with --access:",
-	}, commands...)
+	}, commands)
 }
 
 // keptPrincipals names the principals that the cluster has, but with less than in the backup.
