@@ -94,6 +94,9 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 		if f.Dry {
 			return preview(a, cmd, c, p, r)
 		}
+		if err := in.confirmResume(cmd.Context(), a, c, r); err != nil {
+			return err
+		}
 		return r.Verify(cmd.Context(), a, c, p, f)
 	}
 	question, err := in.question(a, cmd, c, p, f, r)

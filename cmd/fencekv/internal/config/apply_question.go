@@ -12,6 +12,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/rollout"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // preview ends the review of a plan that is not applied now.
@@ -64,6 +65,19 @@ func askForFirstValues(ctx context.Context, c *cli.Caller, p *plans.Plan, r *rol
 	s, err := trees.ReadRollout(ctx, c, p.Have.Prefix, 1)
 	r.On = r.On && trees.CountConsumers(s.Counts) > 0
 	return term.Printable(p.Have.Prefix) + " has no keys yet.\nStore these as its first values" + term.Mark(!r.On, ", without a rollout") + "?", err
+}
+
+// confirmResume asks the question of a production context before a target without changes continues a rollout,
+// which gives the stored values to further instances.
+func (in *input) confirmResume(ctx context.Context, a *cli.App, c *cli.Caller, r *rollout.Flags) error {
+	if in.target == nil || !r.On || !a.Flags.IsProduction() {
+		return nil
+	}
+	s, err := trees.ReadRollout(ctx, c, in.prefix(), 1)
+	if err != nil || s.Rollout == nil || !rollouts.IsUnfinished(s.Rollout.Phase) {
+		return err
+	}
+	return cli.Confirm(ctx, a, "", "Continue the unfinished rollout of "+term.Printable(in.prefix())+"?")
 }
 
 // checkUnasked refuses the deletes of a target that nobody was asked about. Their keys were written after the review.

@@ -61,6 +61,9 @@ func (r *Flags) Strategy() plans.Strategy {
 // HasTarget reports whether the strategy comes from a target, directly or through a saved plan.
 func (r *Flags) HasTarget() bool { return r.target != "" }
 
+// DropsStages reports whether an empty --stages turns the stages off. It may come from a variable that is not set.
+func (r *Flags) DropsStages() bool { return r.On && r.flags.Changed("stages") && len(r.stages) == 0 }
+
 // Describe returns the strategy in effect, for people.
 func (r *Flags) Describe() string {
 	if !r.On {

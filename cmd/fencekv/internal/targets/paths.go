@@ -14,7 +14,10 @@ import (
 
 // resolvePaths turns the paths of the file, which are relative to it, into those that this process can open.
 func (r *reader) resolvePaths() (err error) {
-	dir := filepath.Dir(r.Path)
+	dir, _ := filepath.Split(r.Path)
+	if dir, err = filepath.EvalSymlinks(dir + "."); err != nil { // filepath.Dir would apply .. before the links
+		return err
+	}
 	if r.Source, err = resolve(dir, r.Source); err != nil {
 		return r.errorAt("source", err)
 	}

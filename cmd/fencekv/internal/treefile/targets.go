@@ -21,6 +21,15 @@ func IsTarget(data []byte) bool {
 	return targetMark.Match(text)
 }
 
+// checkTargetInput refuses an empty standard input. The command line doesn't show that a target needs input, and
+// without it the defaults of the other files would replace the passwords.
+func (t *Tree) checkTargetInput(f *Flags) error {
+	if f.Target == "" || t.name != textfile.Stdin || len(t.Tree)+len(t.Mistakes) > 0 {
+		return nil
+	}
+	return fmt.Errorf("standard input has no keys, but %s takes values from it\nPass them in, or check the program that should. Nothing was changed", textfile.Quote(f.Target))
+}
+
 // checkTargets refuses a target among the files of a target. Flags have always stored any YAML, so they only warn.
 func (t *Tree) checkTargets(f *Flags) error {
 	var files []string

@@ -120,7 +120,7 @@ func load(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 		return t, errors.New("--from needs an export of Consul or etcd\nCheck the file, or leave the flag out. Nothing was changed")
 	}
 	t.checkKeys(prefix)
-	err = t.checkTargets(f)
+	err = errors.Join(t.checkTargetInput(f), t.checkTargets(f))
 	return t, err
 }
 
