@@ -21,18 +21,24 @@ import (
 type goAdapter struct {
 	t       *testing.T
 	start   time.Time
+	config  client.Config
 	client  *client.Client
 	network func(event) reply
 	unknown *client.UnknownError // of the last call
 	mu      sync.Mutex           // guards the calls of network
 }
 
-func newGoAdapter(t *testing.T) adapter { return (&goAdapter{t: t, start: time.Now()}).run }
+func newGoAdapter(t *testing.T) adapter {
+	a := &goAdapter{t: t, start: time.Now()}
+	a.config.Transport = a
+	return a.run
+}
 
 func (a *goAdapter) run(o order, network func(event) reply) event {
 	if a.network = network; o.Endpoints != nil {
 		var err error
-		if a.client, err = client.New(client.Config{Endpoints: o.Endpoints, Transport: a}); err != nil {
+		a.config.Endpoints = o.Endpoints
+		if a.client, err = client.New(a.config); err != nil {
 			a.t.Fatal(err)
 		}
 		a.t.Cleanup(a.client.Close)
@@ -160,15 +166,20 @@ func (a *goAdapter) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	request := event{AtMs: a.now(), Method: r.Method, URL: r.URL.String(), Body: string(sent), Headers: map[string]string{}}
-	for name := range r.Header {
-		request.Headers[name] = r.Header.Get(name)
+	return a.exchange(r.Context(), event{Method: r.Method, URL: r.URL.String(), Body: string(sent)}, r.Header)
+}
+
+// exchange sends a request over the network, and waits for its response.
+func (a *goAdapter) exchange(ctx context.Context, request event, header http.Header) (*http.Response, error) {
+	request.AtMs, request.Headers = a.now(), map[string]string{}
+	for name := range header {
+		request.Headers[name] = header.Get(name)
 	}
 	got := a.ask(request)
 	select {
 	case <-time.After(duration(got.AfterMs)):
-	case <-r.Context().Done():
-		return nil, r.Context().Err()
+	case <-ctx.Done():
+		return nil, ctx.Err()
 	}
 	var body io.Reader = strings.NewReader(got.Body)
 	switch got.Fault {

@@ -32,6 +32,18 @@ func TestGo(t *testing.T) {
 	}
 }
 
+// Links are the Go client's default.
+func TestGoOverLinks(t *testing.T) {
+	for _, c := range loadCases {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := newPlayedCluster(c.faults)
+				runLoadCaseOn(t, c, cluster, newLinkAdapter(t, cluster))
+			})
+		})
+	}
+}
+
 func TestPython(t *testing.T) {
 	python := counterparts.Python(t)
 	if _, err := exec.LookPath(python); err != nil {

@@ -33,6 +33,8 @@ type event struct {
 	Method, URL, Body                 string
 	Headers                           map[string]string
 	Outcome, Code, RequestID, Message string
+
+	connects bool // it is the first request of a connection, see playedCluster
 }
 
 type reply struct {

@@ -70,7 +70,10 @@ var loadCases = []loadCase{
 }
 
 func runLoadCase(t *testing.T, c loadCase, client adapter) {
-	cluster := newPlayedCluster(c.faults)
+	runLoadCaseOn(t, c, newPlayedCluster(c.faults), client)
+}
+
+func runLoadCaseOn(t *testing.T, c loadCase, cluster *playedCluster, client adapter) {
 	verdict := client(order{Call: c.call, Endpoints: endpointsOf(c.nodes), ForMs: c.forMs}, cluster.respond)
 	if verdict.Outcome != "applied" {
 		t.Errorf("got %s, want applied: %s", verdict.Outcome, verdict.Message)

@@ -35,7 +35,7 @@ const (
 
 // exchange is a request, or a dial that was refused.
 type exchange struct {
-	kind       string // dial, status, read, poll, put, renew, release or farewell
+	kind       string // dial, upgrade, status, read, poll, put, renew, release or farewell
 	node       string
 	atMs       float64
 	answeredMs float64 // infinite without a response
@@ -43,12 +43,14 @@ type exchange struct {
 }
 
 // playedCluster is three nodes with faults, of which the second leads. It counts connections as a client over
-// HTTP/1.1 needs them, if that never throws one away.
+// HTTP/1.1 needs them, if that never throws one away, unless it sees the real ones.
 type playedCluster struct {
 	faults    []fault
 	beganMs   float64
 	exchanges []exchange
 	conns     map[string][]playedConn // by node
+
+	seesConnections bool
 }
 
 type playedConn struct{ openedMs, idleMs float64 }
@@ -78,7 +80,10 @@ func (c *playedCluster) respond(e event) reply {
 	} else {
 		x.answeredMs = endMs
 	}
-	x.connects = c.occupy(x, endMs)
+	x.connects = e.connects
+	if !c.seesConnections {
+		x.connects = c.occupy(x, endMs)
+	}
 	c.exchanges = append(c.exchanges, x)
 	r.AfterMs = endMs - x.atMs
 	return r
@@ -123,6 +128,8 @@ func (c *playedCluster) occupy(x exchange, endMs float64) bool {
 
 func kindOf(e event, to *url.URL) string {
 	switch {
+	case to.Path == wire.RouteLink:
+		return "upgrade"
 	case to.Path == wire.RouteConfig && to.Query().Has("wait"):
 		return "poll"
 	case to.Path == wire.RouteConfig:
