@@ -1,5 +1,5 @@
 # For make suite NAME=…. .ci/run full runs all but the last four.
-.PHONY: system races platforms compat lint chart deploy sql ui modules conformance matrix openapi telegraf otelcol traefik
+.PHONY: system proxies races platforms compat lint chart deploy sql ui modules conformance matrix openapi telegraf otelcol traefik
 
 system: $(BUILT) ## real processes with real programs: pages, proxies, disks, faults, Java, Spring Boot, Python and JavaScript
 	@$(MAKE) --no-print-directory -f Makefile -f test/suites.mk -k -j 2 $(SYSTEM:./test/%=system/%) system/bulk
@@ -20,6 +20,9 @@ system/bulk:
 
 system/%:
 	$(GO_TEST) -count=1 ./test/$* -skip $(BULK)
+
+proxies: ## every client under the faults of a network, through nginx and HAProxy with the files in deploy/; needs root
+	$(PLAIN_TEST) -count=1 ./test/clients/contract/network -timeout 30m -run TestThroughShippedProxies -args -proxies
 
 races: ## a short selection of tests under the race detector; make test-all RACE=1 runs all
 	$(RACE_TEST) -count=1 ./client ./cluster/transport ./cluster/watch ./cluster/internal/...

@@ -11,11 +11,12 @@ import (
 // fault is a row of the table. It gives two cases for each front: one with a quiet client, and one
 // with a client that has just made many calls at once.
 type fault struct {
-	name      string
-	fronts    []front
-	plaintext bool // even the quiet client has no TLS
-	registers bool // the client also has a registration, which must never expire
-	onlyQuiet bool // the open connections play no part
+	name        string
+	fronts      []front
+	plaintext   bool // even the quiet client has no TLS
+	registers   bool // the client also has a registration, which must never expire
+	onlyQuiet   bool // the open connections play no part
+	onlyUnlucky bool // it needs unluckyProxy, because a real one soon stops using a node that hangs
 
 	before func(*site)        // happens before the client starts
 	strike func(*site)        // happens while it runs
@@ -37,7 +38,7 @@ var faults = []fault{
 	{name: "NAT forgets its connections", fronts: everyFront, strike: func(s *site) { s.atEntrances((*proxy.Port).Forget) }},
 	{name: "a middlebox stalls its connections", fronts: everyFront, strike: func(s *site) { s.atEntrances((*proxy.Port).Stall) }},
 	{
-		name: "only the proxy responds", fronts: []front{oneProxy}, onlyQuiet: true, check: dialsSeldom,
+		name: "only the proxy responds", fronts: []front{oneProxy}, onlyQuiet: true, onlyUnlucky: true, check: dialsSeldom,
 		strike: func(s *site) {
 			s.nodes[0].Hang()
 			s.nodes[1].Down()

@@ -25,12 +25,13 @@ import (
 var maxTrials = flag.Int("trials", 3, "how often a case may run if it fails while the machine stalls")
 
 // If this fails, a program loses its lock, or stops writing or getting changes, although its cluster is healthy.
-func TestFaults(t *testing.T) { newWorld(t).run(t, allCases()) }
+func TestFaults(t *testing.T) { newWorld(t).run(t, clientKinds, allCases()) }
 
 type testCase struct {
-	fault fault
-	front front
-	busy  bool
+	fault   fault
+	front   front
+	busy    bool
+	program string // the real proxy, if it is one
 }
 
 func allCases() (all []testCase) {
@@ -97,10 +98,10 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-// run runs all cases for all clients at once. They mostly wait, so t.Parallel would allow too few.
-func (w *world) run(t *testing.T, cases []testCase) {
+// run runs all cases for some clients at once. They mostly wait, so t.Parallel would allow too few.
+func (w *world) run(t *testing.T, kinds []clientKind, cases []testCase) {
 	var running sync.WaitGroup
-	for _, kind := range clientKinds {
+	for _, kind := range kinds {
 		running.Go(func() { t.Run(kind.name, func(t *testing.T) { w.runClient(t, kind, cases) }) })
 	}
 	running.Wait()

@@ -3,6 +3,7 @@
 package network
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -19,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fencekv/fencekv/internal/certs"
 	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
@@ -58,6 +60,7 @@ type site struct {
 	ports     []*proxy.Port
 	nextHost  netip.AddrPort
 	began     time.Time
+	tlsFiles  certs.Files
 
 	leader       atomic.Value // the URL that the nodes name
 	struck       atomic.Bool
@@ -102,7 +105,11 @@ func newSite(t *testing.T, w *world, c testCase, p protocol) *site {
 		s.endpoints = []string{fmt.Sprintf("%s://%s:%d", s.scheme, s.name, s.nextHost.Port())}
 	}
 	s.resolve(proxy.Record{Addresses: hostsOf(s.entrances)})
-	s.startServers(c.front)
+	if c.program != "" {
+		s.startShipped(c.program)
+	} else {
+		s.startServers(c.front)
+	}
 	return s
 }
 
@@ -131,7 +138,8 @@ func (s *site) issueCertificate() *tls.Certificate {
 	}
 	issued, err := s.authority.Node(strings.TrimSuffix(s.name, ".test"), hosts)
 	must(s.t, err)
-	certificate, err := tls.LoadX509KeyPair(issued.Files().Cert, issued.Files().Key)
+	s.tlsFiles = issued.Files()
+	certificate, err := tls.LoadX509KeyPair(s.tlsFiles.Cert, s.tlsFiles.Key)
 	must(s.t, err)
 	return &certificate
 }
@@ -151,7 +159,7 @@ func (s *site) serve(port net.Listener, handler http.Handler, certificate *tls.C
 // entrance notes the client's requests. It delays reads of keys, so that those of a burst overlap.
 func (s *site) entrance(next http.Handler) http.Handler {
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		used := protocol(r.Proto)
+		used := protocol(cmp.Or(r.Header.Get(headerProtocol), r.Proto))
 		if r.Header.Get("Upgrade") != "" {
 			used = links
 		}
