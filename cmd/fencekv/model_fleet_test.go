@@ -339,6 +339,10 @@ func (p *program) crash(cause *fleetChange) {
 	if p == nil || p.Over() {
 		return
 	}
+	if cause != nil && cause.stops {
+		p.life.end(stopped)
+		return
+	}
 	silent := p.life.service.isFollower()
 	p.fail(cause, silent)
 	if silent {

@@ -23,6 +23,8 @@ type fleetChange struct {
 	corrects    bool          // it replaces a bad value
 	alsoIn      string        // a layer in which apply also writes the harmless key "shape"; may be empty
 	repeats     bool          // it has --repeat-trial
+	target      bool          // its strategy is in a target file
+	stops       bool          // the bad value makes a liveness probe stop the process in good order
 	retired     bool          // it was good until it was replaced, and only a restore brings it back
 
 	*machine // of its command
@@ -90,6 +92,9 @@ func (c *fleetChange) commandLine() string {
 		if len(c.w.store.Nodes) > 1 {
 			bake += election
 		}
+	}
+	if c.target {
+		return "apply " + c.writeTarget(max(bake, targetBake))
 	}
 	if c.isWatched() {
 		line += " --rollout --rollout-timeout 45s --bake " + bake.String()

@@ -23,6 +23,10 @@ func TestModelOfFleet(t *testing.T) {
 			nodes = 3
 		}
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { inWorld(t, seed, nodes, storyOf(seed)) })
+		if seed%4 == 0 {
+			story := targetStories[int(seed/4)%len(targetStories)]
+			t.Run(fmt.Sprint("target-", seed), func(t *testing.T) { inWorld(t, seed, 1, story) })
+		}
 	}
 }
 

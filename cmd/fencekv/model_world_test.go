@@ -30,6 +30,7 @@ import (
 //	model_repeat_test.go      how a story is told again, by its seed or as a scenario
 //	model_test.go             fixed and drawn incidents
 //	model_operations_test.go  drawn deployments, restores and other operations
+//	model_targets_test.go     drawn tasks and recycled workers during the rollout of a target
 
 const sharedLayer = "cfg/defaults/"
 

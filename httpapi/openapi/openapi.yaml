@@ -4024,6 +4024,20 @@ components:
           type: object
           additionalProperties: {type: integer, format: int64}
           description: Present if places must be filled. It replaces those of the rollout's record.
+        survivors:
+          type: array
+          items: {$ref: '#/components/schemas/Survivors'}
+          description: The services in which one process must outlast the bake. Present only for the rollout of a target.
+        onlyStops: {type: boolean, description: "The rollout fails or waits only for orderly stops, which that of a target would allow."}
+
+    Survivors:
+      type: object
+      description: The processes of one service that are healthy with a change.
+      required: [service]
+      properties:
+        service: {type: string, description: An opaque ID.}
+        reports: {type: array, items: {type: integer, format: int64}, description: "For each process, the revision at which its report was created."}
+        stopped: {type: string, description: The name of the first consumer that the change may have made stop.}
 
     StageServices:
       type: object

@@ -78,6 +78,20 @@ type Trials struct {
 
 	// Successors is set if places must be filled. It replaces those of the rollout's record.
 	Successors map[uint64]uint64 `json:"successors,omitempty"`
+
+	// Survivors has the services in which one process must outlast the bake. It is nil unless the rollout is that
+	// of a target, and the node runs 0.8.0 or later.
+	Survivors []Survivors `json:"survivors,omitzero"`
+
+	// OnlyStops says that the rollout fails or waits only for orderly stops, which that of a target would allow.
+	OnlyStops bool `json:"onlyStops,omitempty"`
+}
+
+// Survivors are the processes of one service that are healthy with a change.
+type Survivors struct {
+	Service string   `json:"service"`           // an opaque ID
+	Reports []uint64 `json:"reports,omitempty"` // for each process, the revision at which its report was created
+	Stopped string   `json:"stopped,omitempty"` // name of the first consumer that the change may have made stop
 }
 
 // StageServices replaces StageProgress.Through if a size is StageEach.

@@ -16,11 +16,12 @@ type scope struct {
 	rollout *Record // nil unless one is unfinished
 
 	older map[*service][]*comparison // results of olderCauses
+	stops map[*service]*serviceStops // results of stopsOf
 	works func() bool                // some consumer works with the keys under the prefix
 }
 
 func (f *Fleet) newScope(prefix string) *scope {
-	sc := &scope{Fleet: f, prefix: prefix, older: map[*service][]*comparison{}}
+	sc := &scope{Fleet: f, prefix: prefix, older: map[*service][]*comparison{}, stops: map[*service]*serviceStops{}}
 	if r, _ := Read(f.s, prefix); r != nil && IsUnfinished(r.Phase) {
 		sc.rollout = r
 	}

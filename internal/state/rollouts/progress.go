@@ -30,7 +30,11 @@ func (f *Fleet) Progress(prefix string) *wire.StageProgress {
 	if f.s.Level() >= fsm.Level5 {
 		p.Services = &wire.StageServices{}
 	}
+	if sc.rollout.allowsStops() {
+		p.Trials.Survivors = []wire.Survivors{}
+	}
 	if !sc.rollout.holdsBack() {
+		sc.addSurvivors(p, all)
 		sc.addUntried(p, all)
 		if places := sc.findPlaces(p, all); len(places) > 0 {
 			sc.fillPlaces(p, places, admitAll(all))
@@ -43,6 +47,7 @@ func (f *Fleet) Progress(prefix string) *wire.StageProgress {
 		return p
 	}
 	consumers := consumersOf(f.s, sc.rollout.Revision, changes, all)
+	sc.addSurvivors(p, consumers)
 	places := sc.findPlaces(p, consumers)
 	cohorts := sc.countStage(p, consumers, places)
 	if p.Failure != "" {
@@ -68,6 +73,9 @@ func (sc *scope) countStage(p *wire.StageProgress, consumers []judged, places []
 	hasLeftPlace := map[*process]bool{}
 	for _, pl := range places {
 		hasLeftPlace[pl.ended] = true
+		for _, earlier := range pl.earlier {
+			hasLeftPlace[earlier] = true
+		}
 	}
 	var freed int64
 	for _, j := range consumers {
@@ -84,7 +92,7 @@ func (sc *scope) countStage(p *wire.StageProgress, consumers []judged, places []
 					c.queue = append(c.queue, process)
 				}
 			case hasLeftPlace[process]:
-			case process.end == stopped && hasChange && process.hasTried(change):
+			case process.end == stopped && hasChange && process.hasTried(change) && !sc.isExempt(j.service):
 				c.spent++
 			case process.end != running: // if the change is to blame, the rollout fails anyway
 				c.failing = c.failing || hasChange && process.end.isCrash()

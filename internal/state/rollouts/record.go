@@ -42,6 +42,10 @@ type Record struct {
 	// RepeatTrial says that an end without a reported failure proves nothing, see trials.go. It needs Level6.
 	RepeatTrial bool `json:"repeatTrial,omitempty"`
 
+	// AllowsStops says that an orderly stop is never a second end, see stops.go. It needs RepeatTrial. Nodes of 0.7.0
+	// ignore it, so admission must not depend on it.
+	AllowsStops bool `json:"allowsStops,omitempty"`
+
 	Stages *Stages `json:"stages,omitempty"` // nil if all consumers get the change at once
 }
 

@@ -19,6 +19,8 @@ import (
 //     the service stand for the place. If there are none, the rollout waits.
 //  3. The bake begins again.
 //  4. A second such end of an instance, or that of a successor, fails the rollout.
+//
+// stops.go has the exceptions for targets.
 
 const (
 	// SuccessorWait is how long a vacant place is kept for the instance's replacement.
@@ -30,7 +32,9 @@ const (
 // place is that of a process that has ended on trial.
 type place struct {
 	judged
-	ended *process
+	ended   *process
+	id      uint64     // as in Stages.Successors: the revision at which the report of its first process was created
+	earlier []*process // that had ended in it before; only with Record.AllowsStops
 }
 
 // newTrials returns wire.StageProgress.Trials, without any places.
@@ -102,8 +106,11 @@ func (sc *scope) wasOnTrial(p *process, prefixes []string) bool {
 }
 
 // secondEnd returns the first of an instance's ends on trial that was the second in its place, or nil.
-func (sc *scope) secondEnd(ends []*process) *process {
+func (sc *scope) secondEnd(ends []*process, allowStops bool) *process {
 	for n, p := range ends {
+		if allowStops && p.end == stopped {
+			continue
+		}
 		if n > 0 || sc.rollout.isSuccessor(p) {
 			return p
 		}
@@ -113,22 +120,31 @@ func (sc *scope) secondEnd(ends []*process) *process {
 
 // provesNothing reports whether the rollout repeats the trial that a failure has ended.
 func (sc *scope) provesNothing(x *failure, prefixes []string) bool {
-	return sc.rollout.RepeatTrial && x.isSilent() && x.first == x.last && sc.secondEnd(sc.endsOnTrial(x.instance, prefixes)) == nil
+	return sc.rollout.RepeatTrial && x.isSilent() && x.first == x.last &&
+		sc.secondEnd(sc.endsOnTrial(x.instance, prefixes), sc.rollout.AllowsStops) == nil
 }
 
-// findPlaces returns the places in which a process has ended once. For a second end, it sets p.Failure.
+// findPlaces returns the places in which a process has ended. For a second end, it sets p.Failure.
 func (sc *scope) findPlaces(p *wire.StageProgress, all []judged) (places []place) {
 	if !sc.rollout.repeatsTrial() {
 		return nil
 	}
 	const second = "%s has ended with the new values, as did the consumer whose place it took"
+	onlyStops := true
 	for _, j := range all {
 		ends := sc.endsOnTrial(j.instance, j.prefixes)
-		if again := sc.secondEnd(ends); again != nil {
+		if again := sc.secondEnd(ends, sc.rollout.AllowsStops); again != nil {
 			p.Failure = fmt.Sprintf(second, again.Name)
-		} else if len(ends) > 0 {
-			places = append(places, place{j, ends[0]})
+			onlyStops = onlyStops && sc.secondEnd(ends, true) == nil
+			continue
 		}
+		for _, ended := range ends {
+			places = append(places, place{judged: j, ended: ended, id: ended.entry.CreateRevision})
+		}
+	}
+	p.Trials.OnlyStops = p.Failure != "" && onlyStops
+	if sc.rollout.AllowsStops {
+		places = sc.mergePlaces(p, places)
 	}
 	if p.Failure == "" && sc.rollout.Stages != nil && sc.missesSuccessor() {
 		p.Failure = fmt.Sprintf(second, "a consumer")
@@ -157,7 +173,7 @@ type trial struct {
 	*scope
 	progress *wire.StageProgress
 	cohorts  map[*service]*cohort
-	taken    map[uint64]bool // places that have a running successor, by the report that has ended
+	taken    map[uint64]bool // places that have a running successor, by their id
 }
 
 // fillPlaces adds to p which places lack a successor, and who must be admitted to them. cohorts have all consumers.
@@ -171,26 +187,36 @@ func (sc *scope) fillPlaces(p *wire.StageProgress, places []place, cohorts []*co
 			}
 		}
 	}
-	var vacant []place
+	var vacant, afterStop []place
 	for _, pl := range places {
+		if sc.rollout.AllowsStops && pl.ended.end == stopped {
+			if !t.taken[pl.id] {
+				afterStop = append(afterStop, pl)
+			}
+			continue
+		}
 		p.Trials.BakeFrom = max(p.Trials.BakeFrom, pl.ended.entry.Now.Revision)
 		if slices.Contains(t.cohorts[pl.service].admitted, pl.newest()) {
 			p.Trials.BakeFrom = max(p.Trials.BakeFrom, pl.newest().entry.CreateRevision)
-		} else if !t.taken[pl.ended.entry.CreateRevision] {
+		} else if !t.taken[pl.id] {
 			vacant = append(vacant, pl)
 		}
 	}
-	unexplained := p.Vacant - int64(len(vacant))
-	p.Vacant = max(p.Vacant, int64(len(vacant)))
+	unexplained := p.Vacant - int64(len(vacant)+len(afterStop))
+	p.Vacant = max(p.Vacant, int64(len(vacant)+len(afterStop)))
 
 	// The replacements go first, so that no other place takes them.
-	vacant = slices.DeleteFunc(vacant, func(pl place) bool { return t.admit(t.cohorts[pl.service], pl.newest(), pl.ended.entry.CreateRevision) })
+	vacant = slices.DeleteFunc(vacant, func(pl place) bool { return t.admit(t.cohorts[pl.service], pl.newest(), pl.id) })
+	t.fillAfterStops(afterStop)
+	var ofTasks int64
 	for _, pl := range vacant {
 		c := t.cohorts[pl.service]
-		isDue := sc.nowMs-pl.ended.entry.Now.WallMs >= SuccessorWait.Milliseconds()
-		if !isDue || !t.admitYoungest(pl.ended.entry.CreateRevision, c) && len(c.admitted) == 0 {
+		if !t.isDue(pl) || !t.admitYoungest(pl.id, c) && len(c.admitted) == 0 {
 			p.Trials.Unfilled++
 			p.Trials.UnfilledFor = pl.ended.Name
+			if pl.ended.end == stopped && !sc.stopsOf(pl.service).needsSurvivor {
+				ofTasks++
+			}
 		}
 	}
 	for range unexplained { // a report that has expired and returned leaves no end, and is the youngest
@@ -198,9 +224,17 @@ func (sc *scope) fillPlaces(p *wire.StageProgress, places []place, cohorts []*co
 			p.Trials.Unfilled++
 		}
 	}
+	if p.Failure == "" {
+		p.Trials.OnlyStops = ofTasks > 0 && ofTasks == p.Trials.Unfilled
+	}
 	if len(p.Trials.Successors) > maxSuccessors {
 		p.Failure = fmt.Sprintf("more than %d canaries have ended", maxSuccessors)
 	}
+}
+
+// isDue reports whether a place has waited long enough for the instance's replacement.
+func (t *trial) isDue(pl place) bool {
+	return t.nowMs-pl.ended.entry.Now.WallMs >= SuccessorWait.Milliseconds()
 }
 
 // admit gives the place of an ended report to a process, and returns true, if that is held back.

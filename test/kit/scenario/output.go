@@ -16,7 +16,7 @@ import (
 // new field of a response shows without a change here.
 var unprinted = []string{
 	"At", "Author", "Holder", "Token", "Recorded", "Previous", "Changes", "Sizes", "Through", "Services",
-	"StartedMs", "Prefixes", "Failed", "Tried", "Running", "RunningHeld", "ConsumerReport.Stages",
+	"StartedMs", "Prefixes", "Failed", "Tried", "Running", "RunningHeld", "ConsumerReport.Stages", "Survivors.Service",
 }
 
 func (w *world) print(words ...string) {
@@ -135,7 +135,7 @@ func (w *world) fields(of any, except ...string) string {
 		case isLeftOut || !field.IsExported() || value.IsZero() || value.Kind() == reflect.Slice && value.Len() == 0:
 		case field.Name == "Trials":
 			words = append(words, w.fields(value.Elem().Interface()))
-		case value.Kind() == reflect.Map:
+		case value.Kind() == reflect.Map || field.Name == "Reports":
 			words = append(words, fmt.Sprint(name, "=", value.Len()))
 		case field.Anonymous:
 			words = append(words, w.fields(value.Interface(), except...))

@@ -83,6 +83,11 @@ type pipeline struct {
 	warned   bool   // of services without a canary
 	canaries int    // counts the admissions of consumers for whom no other one can speak
 	bakeFrom uint64 // the highest wire.Trials.BakeFrom
+
+	stage   *stageClock         // of the open stage; nil unless the record allows stops
+	passed  *wire.RolloutStatus // with which the last stage of this run has passed; may be nil
+	unbaked bool                // consumers were admitted since the last bake began
+	latest  *wire.RolloutStatus // the last one that await has read; may be nil
 }
 
 func (r *Flags) newPipeline(a *cli.App, c *cli.Caller, plan *plans.Plan) *pipeline {
@@ -96,6 +101,7 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 	if err := p.prepare(ctx, plan); err != nil {
 		return err
 	}
+	p.record.AllowsStops = p.record.RepeatTrial && p.HasTarget()
 	alive, err := c.Lock(ctx, rollouts.PipelineLock(p.prefix, token), client.LockOptions{Holder: p.record.Holder})
 	if err != nil {
 		return fmt.Errorf("--rollout takes a lock under %s%s: %w", wire.RolloutPrefix, p.prefix, err)
@@ -167,6 +173,10 @@ func (p *pipeline) finish(ctx context.Context, s *wire.RolloutStatus) error {
 		cli.Notef(p.app, "fencekv: the consumers work with the change, but the rollout could not be marked as done\n")
 		return err
 	}
+	if p.bake == 0 {
+		cli.Notef(p.app, "warning: apply did not keep watching, so a later crash undoes nothing%s\n",
+			cmp.Or(p.adviseLine("To keep watching", "bake: 1m"), ". Next time, add --bake 1m"))
+	}
 	if s.Counts.Gone > 0 {
 		how := cmp.Or(term.Mark(p.record.RepeatTrial, "during the rollout"), "without trying the change")
 		cli.Notef(p.app, "fencekv: %s stopped reporting %s%s\n", term.CountOf(int(s.Counts.Gone), "consumer"), how, namesOf(s, wire.ConsumerGone))
@@ -181,9 +191,6 @@ func (p *pipeline) finish(ctx context.Context, s *wire.RolloutStatus) error {
 	p.warnOfUnseen(s)
 	if untried != "" {
 		cli.Notef(p.app, "warning: no consumer has tried %s\n", untried)
-	}
-	if p.bake == 0 {
-		cli.Notef(p.app, "warning: apply did not keep watching, so a later crash undoes nothing. Next time, add --bake 1m\n")
 	}
 	fmt.Fprintf(p.app.Stderr, "rolled out: %s\n", trees.DescribeCounts(s.Counts))
 	return nil

@@ -207,7 +207,8 @@ func (p *pipeline) prepareStages(ctx context.Context, s *wire.RolloutStatus) err
 			term.CountOf(len(deleted), "key"), shell.Command("fencekv policy set %s --retention 30d", p.prefix), withoutStages)
 	}
 	if p.bake == 0 && p.check == "" {
-		cli.Notef(p.app, "warning: without --bake or --check, a stage ends as soon as its consumers are healthy, so a later crash can reach all\n")
+		cli.Notef(p.app, "warning: without --bake or --check, a stage ends as soon as its consumers are healthy, so a later crash can reach all%s\n",
+			p.adviseLine("To watch each stage", "bake: 1m"))
 	}
 	p.record.Stages = &rollouts.Stages{Stage: wire.Stage{Sizes: p.stages, Number: 1}, Deleted: deleted}
 	return nil

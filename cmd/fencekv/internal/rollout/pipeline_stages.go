@@ -64,6 +64,7 @@ func (p *pipeline) watchStages(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		p.passed = s
 		p.record.OpenNextStage(s.Stages, s.StoreRevision)
 	}
 	if st == nil {
@@ -96,8 +97,9 @@ func (p *pipeline) fillStage(ctx context.Context, s *wire.RolloutStatus) (bool, 
 	}
 	if n.NoCanary > 0 && !p.warned && !slices.Contains(st.Sizes, wire.StageEach) {
 		p.warned = true
-		cli.Notef(p.app, "warning: this stage has no canary for %s, such as that of %s\nTo give every service one, begin --stages with each\n",
-			term.CountOf(int(n.NoCanary), "service"), term.Printable(n.NoCanaryFor))
+		advice := p.adviseLine("To give every service one", "stages: [each, "+term.Printable(strings.Join(st.Sizes, ", "))+"]")
+		cli.Notef(p.app, "warning: this stage has no canary for %s, such as that of %s%s\n",
+			term.CountOf(int(n.NoCanary), "service"), term.Printable(n.NoCanaryFor), cmp.Or(advice, "\nTo give every service one, begin --stages with each"))
 	}
 	isFirst := st.Chosen == 0
 	if !p.record.AdmitMore(n, s.StoreRevision) {
@@ -109,10 +111,27 @@ func (p *pipeline) fillStage(ctx context.Context, s *wire.RolloutStatus) (bool, 
 	if isFirst && n.More == n.Consumers {
 		cli.Notef(p.app, "warning: the first stage admits all consumers of the change, so none is held back\n")
 	}
-	if n.Admitted == 0 || countUnfilled(s) > 0 || st.Sizes[max(st.Number, 1)-1] == wire.StageEach {
+	isCanary := n.Admitted == 0 || countUnfilled(s) > 0 || st.Sizes[max(st.Number, 1)-1] == wire.StageEach
+	if isCanary && survivorsOf(s) == nil { // otherwise the stage's clock times each service by itself
 		p.canaries++
 	}
+	if n.More > 0 || p.record.Phase != wire.PhaseBaking {
+		p.unbaked = true
+	}
 	return false, p.writeStages(ctx)
+}
+
+// needsBake is false for a later stage of a target that has admitted nobody new. A resumed pipeline can't know how
+// long its first stage has baked, so that one always bakes.
+func (p *pipeline) needsBake(s *wire.RolloutStatus) bool {
+	if !p.HasTarget() || p.passed == nil || p.unbaked {
+		return true
+	}
+	st, before := p.record.Stages, p.passed
+	if st.Number <= int64(len(st.Sizes)) {
+		return false
+	}
+	return before.Stages.Consumers > before.Stages.Admitted || s.Counts.Healthy > before.Counts.Healthy || newestSurvivor(s) > newestSurvivor(before)
 }
 
 // writeStages writes the record. It returns only a refusal. After an outage, the next status shows whether

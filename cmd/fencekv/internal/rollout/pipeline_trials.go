@@ -1,9 +1,11 @@
 package rollout
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
@@ -19,6 +21,7 @@ func (p *pipeline) arePlacesFilled(s *wire.RolloutStatus) bool {
 		}
 		p.bakeFrom = s.Stages.Trials.BakeFrom
 		p.canaries++
+		p.unbaked = true
 	}
 	return countUnfilled(s) == 0
 }
@@ -57,11 +60,8 @@ func failureOf(s *wire.RolloutStatus) error {
 	if s.Stages != nil {
 		failure = s.Stages.Failure
 	}
-	hasReported := func(c wire.Consumer) bool {
-		return !c.Unrelated && (c.State == wire.ConsumerRefused || c.State == wire.ConsumerLost && c.Reason != "")
-	}
 	switch isBlamed := trees.CountBlamed(s.Counts) > 0; {
-	case isBlamed && slices.ContainsFunc(s.Consumers, hasReported):
+	case isBlamed && hasReportedFailure(s):
 		return refusalOf(s)
 	case isBlamed:
 		return silentEndError{refusalOf(s)}
@@ -71,4 +71,83 @@ func failureOf(s *wire.RolloutStatus) error {
 		return silentEndError{errors.New(failure)}
 	}
 	return errors.New(failure)
+}
+
+func hasReportedFailure(s *wire.RolloutStatus) bool {
+	return slices.ContainsFunc(s.Consumers, func(c wire.Consumer) bool {
+		return !c.Unrelated && (c.State == wire.ConsumerRefused || c.State == wire.ConsumerLost && c.Reason != "")
+	})
+}
+
+// noteSurvivors gives a status to the clock of the stage, if there is one. It returns false while a service has no
+// process that could outlast the bake.
+func (p *pipeline) noteSurvivors(s *wire.RolloutStatus) bool {
+	c := p.stage
+	if c == nil {
+		return true
+	}
+	switch all := survivorsOf(s); {
+	case all != nil:
+		c.noteSurvivors(all)
+	case c.hasCandidates(): // a node of 0.7.0 has answered. It begins the bake again if one of them ends
+		c.noteSurvivors(c.listed)
+	default:
+		c.noteSurvivors(nil)
+		p.canaries++
+	}
+	c.noteProgress(s, p.canaries)
+	if late := c.findStopped(); late != nil && !c.announced {
+		c.announced = true
+		cli.Notef(p.app, "%s has stopped, so another process of its service must stay up for %s\n", term.Printable(late.Stopped), p.bake)
+	}
+	return c.hasCandidates()
+}
+
+// shortLivedError is the failure of a rollout in which no process of a service has outlasted the bake.
+type shortLivedError struct {
+	error
+	longest time.Duration // for which one was seen with the change
+}
+
+var errNoProgress = errors.New("no progress")
+
+// timedOut returns the failure after a timeout. state says what the pipeline has seen last.
+func (p *pipeline) timedOut(state error) error {
+	late := p.stage.findStopped()
+	if late == nil {
+		return fmt.Errorf("%w for %s (--rollout-timeout): %w", errNoProgress, p.timeout, state)
+	}
+	err := fmt.Errorf("%s has stopped with the new values, and no process of its service has stayed up for the bake of %s within the rollout-timeout of %s",
+		late.Stopped, p.bake, p.timeout)
+	return shortLivedError{err, p.stage.longest[late.Service]}
+}
+
+// adviseEnds returns advice for a failure that harmless ends of processes can cause too, or "".
+func (p *pipeline) adviseEnds(failure error) string {
+	const targets = "A target file allows orderly stops, such as those of cron tasks and migrations. See docs/configure/targets.md"
+	if short, ok := errors.AsType[shortLivedError](failure); ok {
+		advice := "Find out why it stopped: the new values may make a liveness probe fail"
+		if bake := max(time.Second, (short.longest / 2).Truncate(time.Second)); short.longest > 0 && bake < p.bake {
+			advice += p.adviseLine("Only if its processes are recycled that soon with the old values too", "bake: "+bake.String())
+		}
+		return advice
+	}
+	if _, silent := errors.AsType[silentEndError](failure); silent && !p.record.RepeatTrial {
+		const how = "To let a successor try the change first"
+		return "A deployment or a scale-in looks the same" + cmp.Or(p.adviseLine(how, "repeat-trial: true"), ". "+how+", add --repeat-trial\n"+targets)
+	}
+	s := p.latest
+	if s == nil || s.Stages == nil || s.Stages.Trials == nil {
+		return ""
+	}
+	lacksSuccessor := countUnfilled(s) > 0 && errors.Is(failure, errNoProgress)
+	switch {
+	case s.Stages.Failure == "" && !lacksSuccessor, hasReportedFailure(s):
+	case p.record.AllowsStops && survivorsOf(s) == nil:
+		return "The node that judged this runs fencekv 0.7.0, which counts even orderly stops against a change\n" +
+			"If these were cron tasks or a deployment, upgrade all nodes, or apply the change while none runs"
+	case s.Stages.Trials.OnlyStops:
+		return targets
+	}
+	return ""
 }

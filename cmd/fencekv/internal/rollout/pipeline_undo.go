@@ -24,8 +24,8 @@ const maxFailure = 1000
 // undo writes the old values back, waits until the consumers have them, and returns how the command exits.
 func (p *pipeline) undo(ctx context.Context, failure error) error {
 	p.printFailure("the rollout failed", failure)
-	if _, silent := errors.AsType[silentEndError](failure); silent && !p.record.RepeatTrial {
-		cli.Notef(p.app, "A deployment or a scale-in looks the same. To let a successor try the change first, add --repeat-trial\n")
+	if advice := p.adviseEnds(failure); advice != "" {
+		cli.Notef(p.app, "%s\n", advice)
 	}
 	if len(p.changes) == 0 {
 		cli.Notef(p.app, "This run changed no keys, so it has nothing to write back.\n%s\n", p.adviseUnchanged(ctx))

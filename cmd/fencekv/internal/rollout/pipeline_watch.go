@@ -42,9 +42,19 @@ func (p *pipeline) watch(ctx context.Context) (*wire.RolloutStatus, error) {
 
 // watchUntil waits until works is true, and then checks and bakes. A canary that comes late gets the whole bake.
 func (p *pipeline) watchUntil(ctx context.Context, task string, works func(*wire.RolloutStatus) (bool, error)) (*wire.RolloutStatus, error) {
+	if p.record.AllowsStops {
+		p.stage = newStageClock(p.timeout, p.bake)
+		defer func() { p.stage = nil }()
+	}
 	s, err := p.await(ctx, task, works)
 	if p.bake == 0 && p.check == "" {
 		return s, err
+	}
+	if err == nil && p.bake > 0 && !p.needsBake(s) {
+		if s, err = p.checkOnce(ctx, works); err == nil && !p.needsBake(s) {
+			fmt.Fprintf(p.app.Stderr, "%s. This stage has admitted nobody new, so it needs no bake\n", describeProgress(s))
+			return s, nil
+		}
 	}
 	for baked := false; err == nil && !baked; {
 		canaries := p.canaries
@@ -52,6 +62,16 @@ func (p *pipeline) watchUntil(ctx context.Context, task string, works func(*wire
 		baked = p.canaries == canaries
 	}
 	return s, err
+}
+
+// checkOnce runs any --check, and returns the status after it.
+func (p *pipeline) checkOnce(ctx context.Context, works func(*wire.RolloutStatus) (bool, error)) (*wire.RolloutStatus, error) {
+	if p.check != "" {
+		if err := p.runCheck(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return p.await(ctx, "checking", works)
 }
 
 // checkAndBake begins with the status s. It ends early if there is a new canary.
@@ -63,19 +83,33 @@ func (p *pipeline) checkAndBake(ctx context.Context, s *wire.RolloutStatus, work
 		fmt.Fprintf(p.app.Stderr, "%s, baking for %s\n", describeProgress(s), p.bake)
 	}
 	end, nextCheck := time.Now().Add(p.bake), time.Now()
-	defer p.app.Progress.ShowFunc(func() string { return fmt.Sprintf("baking: %s left", max(0, time.Until(end)).Round(time.Second)) })()
+	p.unbaked = false
+	p.stage.beginBake()
+	var shown atomic.Pointer[time.Time]
+	shown.Store(&end)
+	defer p.app.Progress.ShowFunc(func() string {
+		return fmt.Sprintf("baking: %s left", max(0, time.Until(*shown.Load())).Round(time.Second))
+	})()
 	for {
-		last := !time.Now().Before(end)
+		last := !time.Now().Before(*shown.Load())
 		if p.check != "" && (last || !time.Now().Before(nextCheck)) {
 			if err := p.runCheck(ctx); err != nil {
 				return nil, err
 			}
 			nextCheck = time.Now().Add(checkInterval)
 		}
-		if s, err := p.await(ctx, "baking", works); err != nil || last || p.canaries != canaries {
+		s, err := p.await(ctx, "baking", works)
+		isBaked := last && p.stage.isOutlasted()
+		if err != nil || isBaked || p.canaries != canaries {
 			return s, err
 		}
-		if err := pause(ctx, min(pollInterval, time.Until(end))); err != nil {
+		if p.stage != nil {
+			if !p.stage.isOutlasted() && p.stage.hasExpired() {
+				return nil, p.timedOut(errors.New(describeProgress(s)))
+			}
+			shown.Store(new(p.stage.bakeEnd()))
+		}
+		if err := pause(ctx, min(pollInterval, time.Until(*shown.Load()))); err != nil {
 			return nil, err
 		}
 	}
@@ -122,6 +156,7 @@ func (p *pipeline) awaitOldValues(ctx context.Context) {
 
 // await polls the status and shows it, until reached returns true or an error. The timeout starts again
 // whenever more consumers are healthy, because a large fleet takes its turns for hours, and when a trial is repeated.
+// If the stage has a clock, that decides instead.
 func (p *pipeline) await(ctx context.Context, task string, reached func(*wire.RolloutStatus) (bool, error)) (*wire.RolloutStatus, error) {
 	var label atomic.Pointer[string]
 	label.Store(&task)
@@ -136,8 +171,13 @@ func (p *pipeline) await(ctx context.Context, task string, reached func(*wire.Ro
 		}
 		if err == nil {
 			p.hideSecrets(ctx, &s)
-			if done, err := reached(&s); done || err != nil {
-				return &s, err
+			p.latest = &s
+			done, failure := reached(&s)
+			if failure != nil {
+				return &s, failure
+			}
+			if p.noteSurvivors(&s) && done {
+				return &s, nil
 			}
 			if s.Counts.Healthy > healthy || p.trialBegan(&s) > trial {
 				healthy, trial, advancedAt = s.Counts.Healthy, p.trialBegan(&s), time.Now()
@@ -153,8 +193,12 @@ func (p *pipeline) await(ctx context.Context, task string, reached func(*wire.Ro
 		} else {
 			label.Store(new(task + ": " + cli.WaitingForCluster))
 		}
-		if time.Since(advancedAt) > timeout {
-			return nil, fmt.Errorf("no progress for %s (--rollout-timeout): %w", p.timeout, err)
+		expired := time.Since(advancedAt) > timeout
+		if p.stage != nil {
+			expired = p.stage.hasExpired()
+		}
+		if expired {
+			return nil, p.timedOut(err)
 		}
 		// A log has no progress line.
 		if now := *label.Load(); p.app.Progress == nil && now != logged && time.Since(loggedAt) > logInterval {

@@ -1,0 +1,156 @@
+package rollout
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
+)
+
+// stageClock times one stage of a rollout that allows orderly stops. In each service that the nodes list, one
+// process must outlast the bake. The stage has one timeout, so processes that keep stopping can't extend it.
+type stageClock struct {
+	timeout, bake time.Duration
+
+	advancedAt       time.Time
+	healthy, waiting int64         // the best counts so far
+	canaries         int           // as in pipeline
+	successorWait    time.Duration // added to the timeout after an end that was not orderly
+
+	bakeBegan time.Time // zero until then
+	listed    []wire.Survivors
+	seenAt    map[uint64]time.Time     // by report, when a process was first listed
+	longest   map[string]time.Duration // by service, for how long one process was listed
+	outlasted map[string]time.Time     // by service, when the bake of its survivor began
+	announced bool                     // the user knows that the stage waits for a survivor
+}
+
+func newStageClock(timeout, bake time.Duration) *stageClock {
+	return &stageClock{
+		timeout: timeout, bake: bake, advancedAt: time.Now(), waiting: math.MaxInt64,
+		seenAt: map[uint64]time.Time{}, longest: map[string]time.Duration{}, outlasted: map[string]time.Time{},
+	}
+}
+
+// beginBake does nothing for a nil clock.
+func (c *stageClock) beginBake() {
+	if c != nil {
+		c.bakeBegan = time.Now()
+		clear(c.outlasted)
+	}
+}
+
+// noteProgress starts the timeout again if the stage has come further than ever, or must repeat a trial.
+func (c *stageClock) noteProgress(s *wire.RolloutStatus, canaries int) {
+	if s.Counts.Healthy > c.healthy || canaries != c.canaries {
+		c.healthy, c.canaries, c.advancedAt = s.Counts.Healthy, canaries, time.Now()
+	}
+	if s.HeldBy == "" && s.Counts.Waiting < c.waiting { // after a scale-in, only this shows that the rest take their turns
+		c.waiting, c.advancedAt = s.Counts.Waiting, time.Now()
+	}
+	if countUnfilled(s) > 0 && s.Stages.Trials.BakeFrom != 0 {
+		c.successorWait = rollouts.SuccessorWait
+	}
+}
+
+func (c *stageClock) noteSurvivors(all []wire.Survivors) {
+	c.listed = all
+	for _, s := range all {
+		for _, report := range s.Reports {
+			if c.seenAt[report].IsZero() {
+				c.seenAt[report] = time.Now()
+			}
+			c.longest[s.Service] = max(c.longest[s.Service], time.Since(c.seenAt[report]))
+		}
+		if began := c.bakingSince(s); len(s.Reports) > 0 && !c.bakeBegan.IsZero() && time.Since(began) >= c.bake {
+			c.outlasted[s.Service] = began
+		}
+	}
+}
+
+// bakingSince returns when the bake began for the best candidate of a service. Without one, that is now.
+func (c *stageClock) bakingSince(s wire.Survivors) time.Time {
+	if began, ok := c.outlasted[s.Service]; ok {
+		return began
+	}
+	began := time.Now()
+	for _, report := range s.Reports {
+		if c.seenAt[report].Before(began) {
+			began = c.seenAt[report]
+		}
+	}
+	return later(began, c.bakeBegan)
+}
+
+// bakeEnd returns when the bake ends, if no further process stops.
+func (c *stageClock) bakeEnd() time.Time {
+	began := c.bakeBegan
+	for _, s := range c.listed {
+		began = later(began, c.bakingSince(s))
+	}
+	return began.Add(c.bake)
+}
+
+func (c *stageClock) hasCandidates() bool {
+	return !slices.ContainsFunc(c.listed, func(s wire.Survivors) bool { return len(s.Reports) == 0 })
+}
+
+// isOutlasted reports whether each service has had its survivor. A nil clock asks for none.
+func (c *stageClock) isOutlasted() bool {
+	return c == nil || !slices.ContainsFunc(c.listed, func(s wire.Survivors) bool { return c.outlasted[s.Service].IsZero() })
+}
+
+// hasExpired reports whether the timeout has passed, which excludes one bake. Processes that are baking by then may
+// finish, or one deployment would undo a change whose bake is longer than the timeout.
+func (c *stageClock) hasExpired() bool {
+	deadline := c.advancedAt.Add(c.timeout + c.successorWait)
+	if c.bakeBegan.IsZero() {
+		return time.Now().After(deadline)
+	}
+	deadline = deadline.Add(c.bake)
+	if end := c.bakeEnd(); c.hasCandidates() && end.Add(-c.bake).Before(deadline) {
+		deadline = later(deadline, end.Add(c.timeout))
+	}
+	return time.Now().After(deadline)
+}
+
+// findStopped returns a service whose stops hold the stage up, or nil. The clock may be nil.
+func (c *stageClock) findStopped() *wire.Survivors {
+	if c == nil {
+		return nil
+	}
+	for _, s := range c.listed {
+		isLate := !c.bakeBegan.IsZero() && c.outlasted[s.Service].IsZero() && c.bakingSince(s).After(c.bakeBegan)
+		if s.Stopped != "" && (isLate || len(s.Reports) == 0) {
+			return &s
+		}
+	}
+	return nil
+}
+
+// survivorsOf returns nil unless the node has allowed orderly stops.
+func survivorsOf(s *wire.RolloutStatus) []wire.Survivors {
+	if s.Stages == nil || s.Stages.Trials == nil {
+		return nil
+	}
+	return s.Stages.Trials.Survivors
+}
+
+// newestSurvivor returns a number that rises if a process is replaced.
+func newestSurvivor(s *wire.RolloutStatus) (newest uint64) {
+	for _, service := range survivorsOf(s) {
+		for _, report := range service.Reports {
+			newest = max(newest, report)
+		}
+	}
+	return newest
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

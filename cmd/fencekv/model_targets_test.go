@@ -1,0 +1,116 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+// targetStories have processes that stop in good order during the rollout of a target.
+var targetStories = []func(*world){(*world).drawTasks, (*world).drawRecycledWorkers}
+
+const (
+	targetBake    = 10 * time.Second // at least
+	targetTimeout = 100 * time.Second
+)
+
+// writeTarget returns the path of a target that reads the change from standard input.
+func (c *fleetChange) writeTarget(bake time.Duration) string {
+	text := fmt.Sprintf("fencekvTarget: 1\nprefix: %s\nsource: '-'\nprune: false\nstages: [%s]\nbake: %s\nrollout-timeout: %s\n",
+		c.prefix(), strings.TrimPrefix(c.method, "rollout"), bake, targetTimeout)
+	path := filepath.Join(c.w.dir, c.value+".target.yaml")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		c.w.t.Error(err)
+	}
+	return path
+}
+
+// beginTarget draws a value that is good, crashes processes, or has them stopped.
+func (w *world) beginTarget(s *fleetService) *fleetChange {
+	return w.begin(&fleetChange{
+		layer: s.layers[0], name: "color", method: drawFrom(w, "rollout", "1", "each", "each,25%", "each,50%"),
+		failsAfter: drawFrom(w, never, late), stops: !w.oneIn(3), repeats: true, target: true,
+	})
+}
+
+// drawTasks runs a short task again and again, with the principal of the service or its own. There may also be a
+// deployment.
+func (w *world) drawTasks() {
+	web := w.drawService("web", anyKind...)
+	pods, owner := web.instances, web
+	if w.oneIn(3) {
+		owner = w.deploy(&fleetService{name: "jobs", kind: "FollowConfig"}, 0)
+	}
+	w.recover()
+	c := w.beginTarget(web)
+	w.drawPause(targetBake)
+	w.scaleUp(owner)
+	w.recycle(owner.instances[len(owner.instances)-1], c, drawFrom(w, delivery, 2*trialTime), drawFrom(w, 3*time.Second, 12*time.Second))
+	if w.oneIn(2) {
+		w.drawPause(targetBake)
+		startsFirst := w.oneIn(2)
+		for _, i := range pods {
+			if startsFirst {
+				w.scaleUp(web)
+			}
+			w.stop(i, startsFirst)
+			w.pass(restartTime + trialTime)
+		}
+	}
+	w.finish(c)
+	w.check(func() { w.checkTarget(c, !c.isBad()) })
+	w.recover()
+}
+
+// drawRecycledWorkers ends each process after a time that is well below or above the bake.
+func (w *world) drawRecycledWorkers() {
+	web := w.drawService("web", anyKind...)
+	w.recover()
+	c, life := w.beginTarget(web), drawFrom(w, targetBake/2, 2*targetBake, 3*targetBake)
+	for _, i := range web.instances {
+		w.recycle(i, c, life, restartTime)
+		w.drawPause(life / 3)
+	}
+	w.finish(c)
+	w.check(func() { w.checkTarget(c, !c.isBad() && life > targetBake) })
+	w.recover()
+}
+
+// recycle stops an instance after each life, and starts it after each pause, until the command of a change ends.
+func (w *world) recycle(i *instance, c *fleetChange, life, pause time.Duration) {
+	sleep := func(d time.Duration) bool {
+		select {
+		case <-time.After(d):
+			return true
+		case <-c.alive.Done():
+			return false
+		}
+	}
+	w.running.Go(func() {
+		for sleep(life) {
+			w.stop(i, true)
+			if !sleep(pause) {
+				return
+			}
+			w.locked(func() {
+				i.retired = false
+				i.start()
+			})
+		}
+	})
+}
+
+// checkTarget is called with w.mu held. A change must pass if it is good, and processes can outlast its bake.
+func (w *world) checkTarget(c *fleetChange, mustPass bool) {
+	switch {
+	case mustPass && c.code != 0:
+		w.breaks(adviceHeals, "orderly stops have failed the rollout of %s", c.value)
+	case mustPass:
+	case w.isLive(c) || len(c.stages) > 1:
+		w.breaks(stagesHoldBack, "%s has passed a stage, although no process has outlasted the bake", c.value)
+	case !c.isBad() && !strings.Contains(c.output, "\n  bake: "):
+		w.breaks(adviceHeals, "the pipeline advises no shorter bake:\n%s", c.output)
+	}
+}

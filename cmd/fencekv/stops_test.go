@@ -1,0 +1,171 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// inEmptyCompany runs a test with the first values of app/, and no consumer.
+func inEmptyCompany(t *testing.T, test func(*company)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCompany(t, 1)
+		c.fencekv("apply - app/", "a: old", 0, "")
+		test(c)
+	})
+}
+
+// recycleDuring launches a pipeline. Until that ends, it replaces one pod of app/ after each life.
+func (c *company) recycleDuring(life time.Duration, line, stdin string) *job {
+	stop := c.pod("app/")
+	j := c.launch(line, stdin)
+	for {
+		time.Sleep(life)
+		stop()
+		time.Sleep(time.Second)
+		if j.alive.Err() != nil {
+			return j
+		}
+		stop = c.pod("app/")
+	}
+}
+
+// If this fails, a target bakes the same instances again, or gives a change to further ones without a bake.
+func TestTargetBakesOnlyForNewConsumers(t *testing.T) {
+	inEmptyCompany(t, func(c *company) {
+		bakes := func(line, stdin string, want int) {
+			j := c.launch(line+" --bake 5s", stdin)
+			j.ends(0, "rolled out")
+			if got := strings.Count(j.out.String(), "baking for"); got != want {
+				t.Errorf("%d bakes, want %d:\n%s", got, want, &j.out)
+			}
+		}
+		c.pod("app/")
+		bakes("apply "+c.target("a: 1"), "", 1)
+		bakes("apply "+c.target("a: 2", "repeat-trial: false"), "", 1)
+		bakes("apply - app/ --rollout --repeat-trial --stages each,25%", "a: 3", 3)
+		c.pod("app/")
+		bakes("apply "+c.target("a: 4"), "", 2)
+		for range 3 {
+			c.pod("app/")
+		}
+		bakes("apply "+c.target("a: 5"), "", 3)
+	})
+}
+
+// If this fails, a cron task undoes a good change of a target, or the user of flags doesn't learn of targets.
+func TestTargetAllowsTasks(t *testing.T) {
+	inEmptyCompany(t, func(c *company) {
+		c.pod("app/")
+		c.recycleDuring(3*time.Second, "apply "+c.target("a: new", "bake: 20s"), "").ends(0, "rolled out")
+		c.recycleDuring(3*time.Second, "apply - app/ --rollout --repeat-trial --bake 20s", "a: newer").
+			ends(wire.ExitRollout, "whose place it took\nA target file allows orderly stops")
+	})
+}
+
+// If this fails, a value that makes a liveness probe stop its service spreads, or extends the timeout.
+func TestTargetUndoesValueThatStopsService(t *testing.T) {
+	inCompany(t, func(c *company) {
+		began := time.Now()
+		c.launch("apply "+c.target("{a: stop, extra: 1}", "bake: 20s", "rollout-timeout: 70s"), "").
+			ends(wire.ExitRollout, "(?s)w1 .* has stopped with the new values.*liveness probe.*the old values are back")
+		if took := time.Since(began); took < 90*time.Second || took > 102*time.Second {
+			t.Errorf("the rollout took %s, want the timeout, one bake and at most one more life", took)
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if others := strings.ReplaceAll(strings.Join(c.victims, ""), "w1", ""); others != "" {
+			t.Errorf("the value has also reached %s", others)
+		}
+	})
+}
+
+// If this fails, the owner of quickly recycled workers gets no advice that works.
+func TestTargetAdvisesShorterBake(t *testing.T) {
+	inEmptyCompany(t, func(c *company) {
+		const timeout = "rollout-timeout: 30s"
+		j := c.recycleDuring(20*time.Second, "apply "+c.target("a: new", timeout), "")
+		j.ends(wire.ExitRollout, `app.target.yaml:\n  bake: \d+s\n`)
+		line := regexp.MustCompile(`bake: \d+s`).FindString(j.out.String())
+		c.recycleDuring(20*time.Second, "apply "+c.target("a: new", timeout, line), "").ends(0, "rolled out")
+	})
+}
+
+// If this fails, a deployment shortens a bake, or undoes a good change whose bake is longer than its timeout.
+func TestSuccessorFinishesLongBake(t *testing.T) {
+	inEmptyCompany(t, func(c *company) {
+		stop := c.pod("app/")
+		j := c.launch("apply "+c.target("a: new", "rollout-timeout: 10s"), "")
+		time.Sleep(50 * time.Second)
+		c.pod("app/")
+		stop()
+		began := time.Now()
+		j.ends(0, "(?s)must stay up for 1m0s.*rolled out")
+		if took := time.Since(began); took < time.Minute || took > 70*time.Second {
+			t.Errorf("the rollout ended %s after the deployment, want one bake", took)
+		}
+	})
+}
+
+// If this fails, a second run skips a bake that the first has not finished, and so spreads a bad value.
+func TestResumedTargetNeedsSurvivor(t *testing.T) {
+	inCompany(t, func(c *company) {
+		line := "apply " + c.target("{a: stop, extra: 1}", "bake: 20s", "rollout-timeout: 10s")
+		j := c.launch(line, "")
+		time.Sleep(20 * time.Second)
+		j.kill()
+		time.Sleep(20 * time.Second)
+		c.launch(line, "").ends(wire.ExitRollout, "(?s)w1 .* has stopped with the new values.*nothing to write back")
+		time.Sleep(10 * time.Second)
+		c.have("a=old", "w1", "w2", "w3", "w4")
+	})
+}
+
+// If this fails, a stage that skips its bake skips its check too.
+func TestStageWithoutBakeRunsCheck(t *testing.T) {
+	inEmptyCompany(t, func(c *company) {
+		c.pod("app/")
+		runs := filepath.Join(t.TempDir(), "runs")
+		c.launch("apply "+c.target("a: new", "bake: 1s")+" --check echo>>"+runs, "").ends(0, "rolled out")
+		if lines, err := os.ReadFile(runs); len(lines) != 4 {
+			t.Errorf("%d checks, want two for the bake and one for each later stage: %v", len(lines), err)
+		}
+	})
+}
+
+// unawareConn renames the rule in each record, so that the node ignores it as one of 0.7.0 does.
+type unawareConn struct{ net.Conn }
+
+func (c unawareConn) Write(p []byte) (int, error) {
+	return c.Conn.Write(bytes.ReplaceAll(p, []byte("allowsStops"), []byte("unknownRule")))
+}
+
+// If this fails, an older node lets a bad value pass, or nobody learns why it doesn't allow stops.
+func TestTargetWithNodeThatCountsStops(t *testing.T) {
+	inCompany(t, func(c *company) {
+		m := c.newMachine()
+		defer m.kill()
+		dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := m.dial(ctx, network, address)
+			return unawareConn{conn}, err
+		}
+		var out strings.Builder
+		args := []string{"apply", c.target("{a: stop, extra: 1}"), "--addr", c.store.Endpoints()[0]}
+		code := execute(c.t.Context(), &cli.App{Stdout: &out, Stderr: &out, Dial: dial}, args)
+		if code != wire.ExitRollout || !strings.Contains(out.String(), "runs fencekv 0.7.0") {
+			t.Errorf("exit code %d, want %d and the reason:\n%s", code, wire.ExitRollout, &out)
+		}
+		c.victimsAre("w1", "w1")
+	})
+}
