@@ -27,6 +27,7 @@ func terminalProgram() {
 	columns := flags.Int("columns", 80, "width of the terminal")
 	typed := flags.String("type", "", "the answer to each question that ends in [y/N]")
 	meanwhile := flags.String("meanwhile", "", "a shell command to run between a question and its answer")
+	interrupt := flags.String("interrupt", "", "press Ctrl-C once this text appears")
 	raw := flags.Bool("raw", false, "also print colours and the text that was overwritten")
 	_ = flags.Parse(os.Args[1:]) // exits after an error
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -40,6 +41,10 @@ func terminalProgram() {
 		var n int
 		n, err = tty.Read(buffer)
 		sent = append(sent, buffer[:n]...)
+		if *interrupt != "" && strings.Contains(string(sent), *interrupt) {
+			*interrupt = ""
+			_, err = io.WriteString(tty, "\x03")
+		}
 		if *typed != "" && strings.HasSuffix(string(sent), "[y/N] ") {
 			if out, err := exec.CommandContext(ctx, "sh", "-c", *meanwhile).CombinedOutput(); err != nil {
 				panic(fmt.Sprintf("%v: %s", err, out))

@@ -33,7 +33,7 @@ This is a new write with the same rules as put, so the history keeps both. It is
 refused if somebody else writes the key at the same time.
 
 Every rollback warns if a value has failed a rollout, or was overwritten before
-its rollout had finished. At a terminal, it then asks first, also for one key.
+its rollout had finished. At a terminal, you can then still stop it.
 
 With PREFIX/, all keys under it return to a revision that fencekv history lists.
 Keys that were added since are deleted. Without a revision, rollback undoes the
@@ -119,7 +119,7 @@ value is no longer kept, or if the tree changes meanwhile.`,
 				warning.values = plans.FailedValuesOfVersion(h, to)
 			}
 			return warning.around(func() error {
-				if err := warning.confirm(cmd.Context()); err != nil {
+				if err := warning.pause(cmd.Context()); err != nil {
 					return err
 				}
 				return a.Write(cmd, key, "@-", &f, back.write)

@@ -2,6 +2,8 @@ package config
 
 import (
 	"context"
+	"errors"
+	"time"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
@@ -16,7 +18,7 @@ type rollbackWarning struct {
 // around prints the warning and then calls write. A script with -o json gets the warning after a success instead,
 // because a refusal must be all that it finds on stderr.
 func (w rollbackWarning) around(write func() error) error {
-	if w.app.Flags.Output != cli.AsJSON || w.canAsk() {
+	if w.app.Flags.Output != cli.AsJSON || cli.CanAsk(w.app) {
 		w.print()
 		return write()
 	}
@@ -34,15 +36,20 @@ func (w rollbackWarning) print() {
 	}
 }
 
-// confirm lets a person stop the rollback of a key after the warning. Scripts need no --yes for a key, so it asks
-// only if no stream is redirected.
-func (w rollbackWarning) confirm(ctx context.Context) error {
-	if len(w.values) == 0 || !w.canAsk() || !w.app.ScreenOf(w.app.Stdout).IsTerminal() {
+// timeToStop is how long a person has to read the warning.
+const timeToStop = 10 * time.Second
+
+// pause lets a person stop the rollback of a key after the warning. It asks no question, because scripts need no
+// --yes for a key, even at a terminal.
+func (w rollbackWarning) pause(ctx context.Context) error {
+	if len(w.values) == 0 || w.app.Flags.Yes || !cli.CanAsk(w.app) {
 		return nil
 	}
-	return cli.Confirm(ctx, w.app, "", "Roll back anyway?")
-}
-
-func (w rollbackWarning) canAsk() bool {
-	return w.app.ScreenOf(w.app.Stdin).IsTerminal() && w.app.ScreenOf(w.app.Stderr).IsTerminal()
+	cli.Notef(w.app, "Rolling back in %s. Press Ctrl-C to stop.\n", timeToStop)
+	select {
+	case <-time.After(timeToStop):
+		return nil
+	case <-ctx.Done():
+		return errors.New("stopped, and nothing was changed")
+	}
 }

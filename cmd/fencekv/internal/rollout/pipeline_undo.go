@@ -16,6 +16,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/state/history"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // maxFailure limits the text of a failure in a record, in characters.
@@ -83,7 +84,7 @@ func (p *pipeline) adviseUnchanged(ctx context.Context) string {
 // doesn't show that, because a hotfix of another key locks only that key. If the store can't check the
 // whole tree, for its size or the cluster's level, the conditions of ops have to do.
 func (p *pipeline) writeBack(ctx context.Context, ops []client.Op) error {
-	reason := client.Reason(history.RollbackReason(p.record.Previous, "the rollout failed"))
+	reason := client.Reason(history.RollbackReason(p.record.Previous, rollouts.UndoReason))
 	_, err := p.write(ctx, ops, reason, p.guard.Since(p.record.Revision))
 	if _, unknown := errors.AsType[*client.UnknownError](err); unknown {
 		return err
