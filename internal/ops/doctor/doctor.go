@@ -8,6 +8,7 @@ package doctor
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -72,8 +73,9 @@ func (c *Check) advise(advice string) {
 // node is what the doctor knows of one node.
 type node struct {
 	*survey.Node
-	ready  bool
-	series series // nil if it has not sent its metrics
+	ready   bool
+	commits bool   // another member was ready at its address
+	series  series // nil if it has not sent its metrics
 
 	caller *fsm.Principal        // nil if it has not said who asks
 	unseen []wire.UnseenConsumer // that it has named
@@ -86,7 +88,8 @@ type facts struct {
 	seen   []node // those nodes with a Status that the check can use
 	now    time.Time
 
-	gaps []gap // in the advice of the check, see needs
+	gaps       []gap // in the advice of the check, see needs
+	firewalled bool  // some voters that can't be asked must be running
 }
 
 // asked returns the nodes and the stray addresses.
@@ -94,7 +97,7 @@ func (f *facts) asked() []node { return slices.Concat(f.nodes, f.strays) }
 
 // commits reports whether the cluster commits writes. One ready member proves it.
 func (f *facts) commits() bool {
-	return slices.ContainsFunc(f.nodes, func(n node) bool { return n.ready && n.Member != nil })
+	return slices.ContainsFunc(f.nodes, func(n node) bool { return (n.ready || n.commits) && n.Member != nil })
 }
 
 // Examine checks the nodes of a survey, and updates their status.
@@ -114,6 +117,7 @@ func probe(ctx context.Context, surveyed []*survey.Node) []node {
 		// The probe makes an idle cluster commit an entry. So the next status has a recent log write.
 		answer, err := n.Get(ctx, wire.RouteReady)
 		nodes[i].ready = err == nil && answer.Code == http.StatusOK
+		nodes[i].commits = errors.Is(err, survey.ErrOtherNode) && n.Commits(ctx)
 		if n.Refresh(ctx); n.Status != nil {
 			nodes[i].series = readSeries(ctx, n)
 		}

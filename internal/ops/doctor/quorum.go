@@ -48,6 +48,10 @@ func checkQuorum(c *Check, f *facts) string {
 	case !f.commits():
 		c.add(Fail, "An election takes seconds, so try again. Then check that the nodes reach each other's --raft ports, and that their disks work.",
 			"The cluster commits no writes, although it has a leader.")
+	case answer < majority:
+		c.add(Warn, "A firewall may let you reach only a load balancer. To check all nodes, run doctor on the machine of one of them.",
+			"Writes work, so the cluster has a quorum. But only %d of %d voters can be asked from here.", answer, voters)
+		f.firewalled = true
 	case ready < voters:
 		c.add(Warn, "Stop no other node until all are ready.",
 			"Writes work. Ready voters: %d of %d, and writes need %d.", ready, voters, majority)
@@ -101,6 +105,8 @@ func explainNode(c *Check, f *facts, n node) {
 		c.add(Warn, "", "%s can't be asked: see certificates.", who)
 	case n.Err != nil && n.Member == nil:
 		c.add(Warn, "Check the address, and that the node runs. --addr can name several nodes.", "Can't ask %s: %v.%s", who, n.Err, guessOwner(f))
+	case n.Err != nil && f.firewalled:
+		c.add(Warn, "", "Can't ask %s: %v.", who, n.Err)
 	case errors.Is(n.Err, platform.ErrRefused):
 		c.add(Warn, fmt.Sprintf("Start %s. The end of its log says why it stopped.", n), "%s refuses connections.", who)
 	case n.Err != nil:

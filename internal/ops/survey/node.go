@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptrace"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -19,7 +20,18 @@ import (
 // maxAnswer limits what is read of an answer. The metrics of a node are far smaller.
 const maxAnswer = 16 << 20
 
-var errNotReady = errors.New("it is not ready")
+const (
+	// maxTries is how often a request goes through a load balancer to reach one node.
+	maxTries = 20
+	// maxLookup is how long the lookup of a name may take, in addition to the timeout of a request.
+	maxLookup = 15 * time.Second
+)
+
+var (
+	errNotReady = errors.New("it is not ready")
+	// ErrOtherNode means that an address doesn't lead to the node that was meant.
+	ErrOtherNode = errors.New("another node responds there")
+)
 
 // Node is a member or an address, and what it answered.
 type Node struct {
@@ -105,9 +117,43 @@ func (n *Node) readStatus(ctx context.Context) error {
 	return nil
 }
 
-// Get sends one request to the node. It follows no redirect, and accepts no answer of another node.
+// Commits reports whether the cluster of a member commits writes. Any of its nodes can prove that by being ready.
+func (n *Node) Commits(ctx context.Context) bool {
+	a, _ := n.send(ctx, wire.RouteReady)
+	return a != nil && a.Code == http.StatusOK && a.store == n.Store
+}
+
+// Get sends a request to the node. It follows no redirect, and accepts no answer of another node. After one, it
+// tries again, because the address may be that of a load balancer.
 func (n *Node) Get(ctx context.Context, target string) (*Answer, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, n.timeout, fmt.Errorf("no response within %s", n.timeout.Round(100*time.Millisecond)))
+	for try, began := 1, time.Now(); ; try++ {
+		a, err := n.send(ctx, target)
+		if err == nil {
+			return a, nil
+		}
+		if !errors.Is(err, ErrOtherNode) || try == maxTries || time.Since(began) > n.timeout {
+			return nil, err
+		}
+	}
+}
+
+// withTimeout limits one request. The time starts again after a lookup, so a slow DNS makes no node look dead.
+func (n *Node) withTimeout(ctx context.Context) (_ context.Context, release func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	timer := time.AfterFunc(n.timeout, func() { cancel(fmt.Errorf("no response within %s", n.timeout.Round(100*time.Millisecond))) })
+	trace := &httptrace.ClientTrace{
+		DNSStart: func(httptrace.DNSStartInfo) { timer.Reset(n.timeout + maxLookup) },
+		DNSDone:  func(httptrace.DNSDoneInfo) { timer.Reset(n.timeout) },
+	}
+	return httptrace.WithClientTrace(ctx, trace), func() {
+		timer.Stop()
+		cancel(nil)
+	}
+}
+
+// send is one try of Get. It also returns the answer that comes with ErrOtherNode.
+func (n *Node) send(ctx context.Context, target string) (*Answer, error) {
+	ctx, cancel := n.withTimeout(ctx)
 	defer cancel()
 	var route envproxy.Route
 	request, err := http.NewRequestWithContext(route.Track(ctx), http.MethodGet, n.base+target, nil)
@@ -135,7 +181,7 @@ func (n *Node) Get(ctx context.Context, target string) (*Answer, error) {
 	case name == "":
 		return nil, route.Explain(fmt.Errorf("got status %d from a server that is not a fencekv node", a.Code))
 	case n.Name != "" && name != n.Name:
-		return nil, fmt.Errorf("another node responds there, named %s", name)
+		return a, fmt.Errorf("%w, named %s", ErrOtherNode, name)
 	}
 	if tls := response.TLS; tls != nil && len(tls.VerifiedChains) > 0 {
 		a.chain = tls.VerifiedChains[0]

@@ -1,7 +1,7 @@
 // Package survey finds all members of a cluster from one address, and asks each for its status.
 //
 // It uses only GET /v1/status, which a node answers from memory, so it works without a quorum. It asks
-// all nodes at once and never retries, so a node that hangs costs one timeout.
+// all nodes at once and repeats no request that has failed, so a node that hangs costs one timeout.
 package survey
 
 import (
@@ -178,7 +178,7 @@ func (s *survey) newestMembers(given []*Node) []wire.Member {
 func (s *survey) nodeOf(m wire.Member, given []*Node) *Node {
 	n := *cmp.Or(s.asked[m.HTTPAddress], &Node{Err: errors.New("its address is not on record")})
 	if n.Err == nil && !n.is(m) {
-		n = Node{Address: n.Address, Store: n.Store, Err: fmt.Errorf("another node responds there, named %s", n.Name)}
+		n = Node{Address: n.Address, Store: n.Store, Err: fmt.Errorf("%w, named %s", ErrOtherNode, n.Name)}
 	}
 	for _, other := range given {
 		if other.is(m) && (n.Err != nil || n.Status == nil && other.Status != nil) {

@@ -3,6 +3,7 @@ package admin
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -46,6 +47,7 @@ func showStatus(a *cli.App, cmd *cobra.Command, names []string) error {
 	if err := survey.CheckOneCluster(nodes); err != nil {
 		errs = append(errs, errors.New(term.Printable(err.Error())))
 	}
+	all := slices.Clone(nodes)
 	if len(names) > 0 {
 		nodes = slices.DeleteFunc(nodes, func(n *survey.Node) bool { return n.Name != names[0] })
 		if len(nodes) == 0 {
@@ -76,10 +78,19 @@ func showStatus(a *cli.App, cmd *cobra.Command, names []string) error {
 		}
 		fmt.Fprint(a.Stderr, hint)
 	}
+	if slices.ContainsFunc(nodes, func(n *survey.Node) bool { return n.Err != nil }) && hasQuorum(cmd.Context(), all) {
+		errs = append(errs, errors.New("the quorum works, and the cluster commits writes"))
+	}
 	if len(errs) > 0 {
 		return cli.ExitWith(a, wire.ExitServer, fmt.Errorf("%w\nRun fencekv doctor to see what to do.", errors.Join(errs...)))
 	}
 	return nil
+}
+
+// hasQuorum asks a member that knows a leader whether the cluster commits writes.
+func hasQuorum(ctx context.Context, nodes []*survey.Node) bool {
+	i := slices.IndexFunc(nodes, func(n *survey.Node) bool { return n.Member != nil && n.Status != nil && n.Status.LeaderName != "" })
+	return i >= 0 && nodes[i].Commits(ctx)
 }
 
 // reachMembers is like askMembers, but waits until some node answers, as other commands do.
