@@ -55,7 +55,7 @@ func askJoinHTTP(client *http.Client, joinSecret func() (string, *certs.Pin, err
 			return joined, exchange(client, request, &joined)
 		}
 		pinned := &http.Transport{DialTLSContext: ca.Dial, DisableKeepAlives: true}
-		return joined, exchange(&http.Client{Transport: pinned, Timeout: client.Timeout}, request, &joined)
+		return joined, exchange(&http.Client{Transport: pinned}, request, &joined) // ctx leaves time for a slow lookup
 	}
 }
 

@@ -37,6 +37,7 @@ type simNet struct {
 
 	invariants atomic.Pointer[raftInvariants] // nil if they are not checked
 
+	silentDNS atomic.Bool
 	oldHellos atomic.Bool // hellos come without a level, like those of a build of level 1
 }
 
@@ -52,6 +53,7 @@ type simNode struct {
 	lacksCA  bool          // it trusts the members only for a join, whose secret names their CA
 	copied   bool          // it has the data of another machine, and is no further peer
 	replica  bool          // it joins without a vote
+	hostPort string        // that it advertises; empty for its IP address
 	free     uint64        // free bytes on its disk
 	ahead    time.Duration // of its wall clock
 	interval time.Duration // between its snapshots; 0 for simSnapshotInterval
@@ -118,6 +120,7 @@ func (net *simNet) start(name string) {
 	})
 	port, err := transport.Listen(transport.Config{
 		Listener: net.Listen(name, sim.PeerPort), Dial: net.Dial(life, name), Self: machine.identity.ServerID(), Key: machine.identity.PrivateKey(),
+		Lookup: net.lookUp, Advertise: machine.hostPort,
 	})
 	if err != nil {
 		net.t.Fatal(err)

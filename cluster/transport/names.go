@@ -33,5 +33,5 @@ func (p *Port) LookUp(ctx context.Context, address string) (err error) {
 func (p *Port) splitName(address string) (host, port string, isName bool) {
 	host, port, _ = net.SplitHostPort(address) // the dial reports a wrong address
 	_, notIP := netip.ParseAddr(host)
-	return host, port, p.names != nil && host != "" && notIP != nil
+	return host, port, p.cfg.Lookup != nil && host != "" && notIP != nil
 }

@@ -41,6 +41,8 @@ type Config struct {
 	// A simulated network instead of TCP. Set both or none.
 	Listener net.Listener // replaces Bind
 	Dial     func(ctx context.Context, network, address string) (net.Conn, error)
+	// Lookup resolves names on that network. Without it, Dial gets them.
+	Lookup func(ctx context.Context, host string) ([]string, error)
 
 	Logger hclog.Logger // default: none
 }
@@ -66,7 +68,7 @@ type Node interface {
 // it is for.
 type Port struct {
 	cfg      Config
-	names    *lookup.Resolver // nil on a simulated network
+	names    *lookup.Resolver
 	tls      *tls.Config
 	listener net.Listener
 	address  net.Addr
@@ -92,10 +94,8 @@ func Listen(cfg Config) (*Port, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
 	}
-	var names *lookup.Resolver
 	if cfg.Dial == nil {
-		names = lookup.New(net.DefaultResolver.LookupHost)
-		cfg.Dial = new(net.Dialer).DialContext
+		cfg.Dial, cfg.Lookup = new(net.Dialer).DialContext, net.DefaultResolver.LookupHost
 	}
 	if cfg.Issued == nil {
 		cfg.Issued = func() *certs.Content { return nil }
@@ -112,7 +112,7 @@ func Listen(cfg Config) (*Port, error) {
 		return nil, fmt.Errorf("listen for nodes: %w", err)
 	}
 	p := &Port{
-		cfg: cfg, names: names, tls: secure, listener: listener, address: listener.Addr(),
+		cfg: cfg, names: lookup.New(cfg.Lookup), tls: secure, listener: listener, address: listener.Addr(),
 		streams: make(chan net.Conn), arriving: handshakes{members: make(map[netip.Addr]bool)},
 		conns: make(map[net.Conn]struct{}), closed: make(chan struct{}), hungUp: make(chan raft.ServerID, maxHangUps),
 		onPulse: func(raft.ServerID) {},
