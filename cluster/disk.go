@@ -233,6 +233,16 @@ func (g *diskGuard) transferLeadership(to []raftfix.Server) bool {
 	return true
 }
 
+// withSpace returns those of the other voters that have the space to lead.
+func (g *diskGuard) withSpace(voters []raftfix.Server) (roomy []raftfix.Server) {
+	for i, s := range roster.AskAll(voters, g.spaceOf) {
+		if s != nil && !s.low {
+			roomy = append(roomy, voters[i])
+		}
+	}
+	return roomy
+}
+
 // spaceOf asks another voter for its free space. It returns nil if there is no answer. A node
 // whose build does not know the question counts as one with space.
 func (g *diskGuard) spaceOf(v raftfix.Server) *space {

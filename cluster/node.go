@@ -59,6 +59,7 @@ type Node struct {
 	disk        *diskGuard
 	writes      *recentWrites
 	clock       *clockWatch
+	clocks      *duties.Clocks
 	voterURLs   *discovery.VoterURLs
 	backups     *backups // nil if the node makes none
 
@@ -144,6 +145,12 @@ func newNode(cfg Config) *Node {
 		cfg: cfg, life: life, members: members, store: store, proposer: n.proposer, continuity: n.continuity,
 		comparer: n.comparer, expirer: expirer, waiters: n.waiters, changes: n.changes, log: log, fail: n.fail,
 		reach: &duties.Reach{Life: life, Members: members, Peers: peers, Commits: n.commits},
+	}
+	n.clocks = &duties.Clocks{
+		Life: life, Members: members, Peers: peers, Wall: cfg.Wall, Elapsed: cfg.Elapsed, Log: log, Troubles: n.troubles,
+		HandOver: func(to []raftfix.Server) error {
+			return n.changes.transferTo(life.Ctx, n.disk.withSpace(to), raftfix.Stays)
+		},
 	}
 	n.announcer = &discovery.Announcer{
 		Life: life, Members: members, Peers: peers, Store: store, UpdateRecord: n.changes.updateRecord,

@@ -14,9 +14,9 @@ import (
 func TestExpiredCredentials(t *testing.T) {
 	runStory(t, func(w *simWorld, net *simNet) bool {
 		leader := w.awaitLeader("")
-		net.mu.Lock()
-		net.nodes[leader].ahead = 365 * 24 * time.Hour
-		net.mu.Unlock()
+		other, _ := w.followers(leader)
+		net.setClocks(2*time.Minute, other) // no majority agrees, so the leader stays
+		net.setClocks(365*24*time.Hour, leader)
 		change := &fsm.ChangeAccess{Principals: []fsm.Principal{{Name: "ann"}}}
 		for id, expires := range map[string]time.Duration{"old": -6 * time.Minute, "new": -time.Minute, "valid": 24 * time.Hour} {
 			change.Credentials = append(change.Credentials, fsm.Credential{ID: id, Principal: "ann", Expires: time.Now().Add(expires).UnixMilli()})

@@ -92,6 +92,7 @@ func (n *Node) begin(form func(*formation) error) {
 	names := &discovery.Names{Life: n.life, Members: n.members, Peers: n.peers, LookUp: n.cfg.Port.LookUp, Log: n.log, Troubles: n.troubles}
 	n.life.Run(names.Run)
 	n.life.Run(func() { n.clock.run(n.life) })
+	n.life.Run(n.clocks.Run)
 	n.life.Run(n.members.WatchLog)
 	n.life.Run(func() {
 		if time.Since(began) >= n.cfg.heartbeat() {

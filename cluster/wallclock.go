@@ -62,3 +62,7 @@ func (w *clockWatch) steps() ClockSteps {
 	}
 	return steps
 }
+
+// AgreedTime returns the time of most voters, if they agree with each other and this node's wall clock is more than a
+// minute away. Check credentials by that time then.
+func (n *Node) AgreedTime() (agreed time.Time, isWrong bool) { return n.clocks.AgreedTime() }

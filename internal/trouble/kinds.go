@@ -88,6 +88,10 @@ var (
 		"expiry", "expired credentials are not removed, because the clock of this node differs from those of most voters by more than an hour, or they don't respond",
 		"Check the time service (NTP) on all nodes.", hclog.Warn, 0,
 	}
+	Clock = Kind{
+		"clock", "this node's clock differs from those of most voters by more than a minute, so it checks credentials by their time, and hands over if it leads",
+		"Check the time service (NTP) on this node.", hclog.Warn, 0,
+	}
 	Certificate = Kind{
 		"certificate", "cannot use the new certificate; keeping the old one",
 		"Correct the files. The node would not start with them.", hclog.Error, 0,
@@ -124,7 +128,7 @@ var (
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	return []Kind{Connections, Handshakes, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, DNS, Snapshot, Backup, Unrestored, FreeSpace, DiskFull, Memory, CatchUp, Expiry, Certificate, AuditLog, AuditGap, Profiles, Logins, Issuer, SignOn, NameClaim}
+	return []Kind{Connections, Handshakes, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, DNS, Snapshot, Backup, Unrestored, FreeSpace, DiskFull, Memory, CatchUp, Expiry, Clock, Certificate, AuditLog, AuditGap, Profiles, Logins, Issuer, SignOn, NameClaim}
 }
 
 // IsSplit reports whether the named kind means that there are two clusters in the place of one.

@@ -53,14 +53,12 @@ func (e *Expirer) RemoveExpired(ctx context.Context) {
 
 // clockAgrees reports whether the clocks of most voters show about the same as that of this node.
 func (e *Expirer) clockAgrees(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, roster.PresenceLimit)
-	defer cancel()
 	_, most := raftfix.Majority(e.Members.Voters(), func(s raftfix.Server) bool {
 		if s.ID == e.Members.Self {
 			return true
 		}
-		ms, err := e.Peers.AskNumber(ctx, s, roster.MethodClock)
-		return err == nil && e.Wall().Sub(time.UnixMilli(int64(ms))).Abs() <= maxSkew
+		theirs, err := askClock(ctx, e.Peers, s)
+		return err == nil && e.Wall().Sub(theirs).Abs() <= maxSkew
 	})
 	return most
 }

@@ -30,6 +30,7 @@ type Checker struct {
 	required bool           // Config.RequireAccess
 	limit    time.Duration  // Config.RevocationLimit
 	Newest   pacedReader
+	Clock    expiry.Clock
 	subjects subjects
 	uses     *expiry.Recorder
 	caughtUp atomic.Bool // this node has had the newest state since it started
@@ -46,6 +47,7 @@ type Node interface {
 // New returns a Checker, which works in the background until ctx ends.
 func New(ctx context.Context, node Node, required bool, limit time.Duration) *Checker {
 	a := &Checker{node: node, required: required, limit: limit, Newest: pacedReader{node: node}, uses: expiry.NewRecorder(ctx, node)}
+	a.Clock = expiry.ClockOf(node)
 	a.serving, _ = node.(servingChecker)
 	go a.catchUp(ctx)
 	return a
@@ -147,7 +149,7 @@ func (a *Checker) RequireJoin(c *call.Call, j *cluster.Joiner) error {
 	if err != nil {
 		return err
 	}
-	who, _, err := a.caller(c, fsm.AccessOf(state), time.Now())
+	who, _, err := a.caller(c, fsm.AccessOf(state), a.Clock.Now())
 	if secret := state.Credential(who.Credential); err == nil && secret != nil && secret.Join != "" {
 		c.Who, j.JoinSecret = who, secret.ID
 		return nil
@@ -182,9 +184,13 @@ func (a *Checker) Check(c *call.Call, rules *fsm.Access) error {
 		return nil
 	}
 	c.Permission = call.Permission{}
-	who, until, err := a.caller(c, rules, now)
+	trusted := a.Clock(now)
+	who, until, err := a.caller(c, rules, trusted)
 	if err != nil {
 		return err
+	}
+	if !until.IsZero() && !trusted.Equal(now) { // a permission ends by this node's clock
+		until = now.Add(until.Sub(trusted))
 	}
 	c.Who = who
 	if person := rules.Person(who.Principal); person != nil {

@@ -40,7 +40,7 @@ func (h *Principals) LogIn(w http.ResponseWriter, c *call.Call) error {
 		h.Answers.Audit.AddChange(c, codeLoggedIn, 0)
 	}
 	w.Header()[wire.HeaderOutcome] = call.Outcomes[wire.Applied]
-	call.SendOK(w, &wire.LoggedIn{Login: loginOf(&result.Login), Secret: result.Secret, RemainingMs: max(0, result.Expires-time.Now().UnixMilli())})
+	call.SendOK(w, &wire.LoggedIn{Login: loginOf(&result.Login), Secret: result.Secret, RemainingMs: max(0, result.Expires-h.Access.Clock.Now().UnixMilli())})
 	return nil
 }
 

@@ -58,7 +58,7 @@ func (h *Principals) GetAccess(w http.ResponseWriter, c *call.Call) error {
 	for p := range state.People() {
 		page.People = append(page.People, signedInOf(state, p))
 	}
-	page.Expiries = expiry.List(fsm.AccessOf(state), time.Now())
+	page.Expiries = expiry.List(fsm.AccessOf(state), h.Access.Clock.Now())
 	list := call.JsonList{Call: c}
 	for p := range state.Principals() {
 		if err := list.Add(principalOf(p)); err != nil {
@@ -121,7 +121,7 @@ func (h *Principals) Whoami(w http.ResponseWriter, c *call.Call) error {
 	who, known := c.Context().Value(access.CallerKey{}).(fsm.Who)
 	var until time.Time
 	if !known {
-		who, until, err = h.Access.Identify(c, fsm.AccessOf(state), time.Now())
+		who, until, err = h.Access.Identify(c, fsm.AccessOf(state), h.Access.Clock.Now())
 	}
 	if err != nil {
 		return err

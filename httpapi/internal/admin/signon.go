@@ -71,7 +71,7 @@ func (h *Sessions) Finish(w http.ResponseWriter, c *call.Call) error {
 	c.Roles = session.Roles
 	sendApplied(w, &wire.LoggedIn{
 		Login:  h.audit(c, codeLoggedIn, &session.Login, session.Person),
-		Secret: session.Secret, RemainingMs: max(0, session.Expires-time.Now().UnixMilli()),
+		Secret: session.Secret, RemainingMs: max(0, session.Expires-h.Access.Clock.Now().UnixMilli()),
 	})
 	return nil
 }
@@ -85,7 +85,7 @@ func (h *Sessions) SignOut(w http.ResponseWriter, c *call.Call) error {
 	if err != nil {
 		return err
 	}
-	who, _, err := h.Access.Identify(c, fsm.AccessOf(state), time.Now()) // also without access control
+	who, _, err := h.Access.Identify(c, fsm.AccessOf(state), h.Access.Clock.Now()) // also without access control
 	if err != nil {
 		return err
 	}

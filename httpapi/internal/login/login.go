@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/internal/expiry"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/trouble"
 )
@@ -58,7 +59,7 @@ type Service struct {
 
 // New returns the service of a node. newest is like node.Read, but cheap enough to call for strangers.
 func New(node Node, newest func(context.Context) (*fsm.State, error), log hclog.Logger, troubles *trouble.Set) *Service {
-	s := &Service{node: node, newest: newest, now: time.Now, log: log, troubles: troubles, secrets: newSecrets()}
+	s := &Service{node: node, newest: newest, now: expiry.ClockOf(node).Now, log: log, troubles: troubles, secrets: newSecrets()}
 	s.keys = newKeyring(node, log, troubles, func() time.Time { return s.now() })
 	s.attempts = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "fencekv_logins_total", Help: "Logins of workloads and people: accepted, refused, or failed without a decision.",
