@@ -39,8 +39,7 @@ func emptyPrefix(p *plans.Plan) error {
 
 // question returns what apply must ask before it writes, or "".
 func (in *input) question(a *cli.App, cmd *cobra.Command, c *cli.Caller, p *plans.Plan, f *plans.Flags, r *rollout.Flags) (string, error) {
-	isReviewedAsPlain := in.saved != nil && !r.On
-	if mayBeMistyped(cmd, p, r) && !isReviewedAsPlain {
+	if mayBeMistyped(cmd, p, r) {
 		if in.saved != nil || a.Flags.Yes || !cli.CanAsk(a) {
 			return "", fmt.Errorf("%w. Nothing was changed", emptyPrefix(p))
 		}

@@ -6,6 +6,7 @@
 package targets
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/rollout"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
@@ -106,6 +108,27 @@ func (r *reader) complete() error {
 		if r.lines[name] != 0 {
 			return r.errorAt(name, fmt.Errorf("%s is only for a source that is a %s\nRemove this line", name, meant))
 		}
+	}
+	if isDir {
+		return nil
+	}
+	return r.checkFormat()
+}
+
+// checkFormat checks the keys that depend on the format of a single file, so that an error has their line.
+func (r *reader) checkFormat() error {
+	named, _ := tree.FormatOf(r.Source)
+	if r.Source == "-" {
+		named = tree.YAML
+	}
+	valueOf := func(name string) string { return r.flags.Lookup(name).Value.String() }
+	switch format := cmp.Or(tree.Format(valueOf("format")), named); {
+	case format == "":
+		return r.errorAt("source", errors.New("the name of this file doesn't tell its format\nAdd a line such as format: yaml"))
+	case valueOf("expand") == "true" && format != tree.Env:
+		return r.errorAt("expand", errors.New("expand is only for a source that is a .env file\nFor the files of override, use expand-overrides"))
+	case valueOf("document") != "0" && format != tree.YAML && format != tree.Properties:
+		return r.errorAt("document", errors.New("document is only for YAML and properties\nRemove this line"))
 	}
 	return nil
 }
