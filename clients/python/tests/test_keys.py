@@ -145,5 +145,8 @@ class Keys(Story):
         self.faults(fault("lose-request", "PUT /v1/kv/orders/17"), outage("PUT /v1/kv/orders/17"))
         environment = {**os.environ, "FENCEKV_ADDR": self.gate.endpoints[0].removeprefix("http://")}
         command = [sys.executable, "-c", blocks["python"]]
-        output = subprocess.check_output(command, env=environment, text=True, timeout=PATIENCE)
+        with tempfile.TemporaryDirectory() as directory:  # for the cache
+            output = subprocess.check_output(
+                command, cwd=directory, env=environment, text=True, timeout=PATIENCE
+            )
         self.assertEqual(output, blocks[""])
