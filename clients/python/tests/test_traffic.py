@@ -137,7 +137,7 @@ class Traffic(Story):
 
     def test_registration_waits_for_the_handshake_of_a_call_that_timed_out(self) -> None:
         self.patch("fencekv._register._HORIZON", 0.3)  # so on_error comes soon
-        self.patch("fencekv._traffic.Budget.is_slow", lambda *_: False)  # so no copy pays a token
+        self.patch("fencekv._way.Way.is_silent", lambda *_: False)  # so no copy pays a token
         node, options = self.start_slow_node()
         kv = fencekv.Client(node.endpoint, timeout=0.3, **options)
 

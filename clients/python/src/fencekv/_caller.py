@@ -10,11 +10,12 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from . import _cancel, _clock
+from ._call import Answer, Call, Copy, Kind, Moment
 from ._census import Census
 from ._errors import Error, UnavailableError, UnknownOutcomeError
-from ._nodes import Answer, Call, Failure, Moment, Nodes, Seen, Skipped
+from ._failure import Failure, Skipped
+from ._nodes import Nodes, Seen
 from ._retries import CONCLUSIVE, State, decide
-from ._traffic import Copy, Kind
 from ._transport import Endpoint
 from ._types import Fate, Request
 

@@ -15,6 +15,7 @@ from functools import partial
 from typing import Any, Literal, TypeVar, overload
 
 from ._cache import Cache
+from ._call import Call, without_none
 from ._caller import Caller, parse_fate
 from ._config import Config, Options
 from ._consumer import Consumer, Loop
@@ -23,12 +24,14 @@ from ._files import Lane
 from ._follow import Follower
 from ._history import Difference, History, Policy, parse_difference, parse_history, parse_policy
 from ._lease import Lease, acquire
-from ._nodes import Call, Credential, Login, Nodes, without_none
+from ._login import Credential, Login
+from ._nodes import Nodes
+from ._pool import Pool
 from ._register import Registration, registered_key
 from ._report import Reporter
 from ._report_key import ReportKey
 from ._traffic import REPORT_TTL
-from ._transport import Certificates, Endpoint, File, Pool
+from ._transport import Certificates, Endpoint, File
 from ._turns import Turns
 from ._types import Entry, Fate, Receipt, Request, Tree, parse_entry
 from ._watch import Watch
@@ -105,7 +108,7 @@ class Client(Writer):
                     "Use https://. If a service mesh encrypts the traffic, pass allow_plaintext."
                 )
         tls = any(endpoint.tls for endpoint in listed)
-        self._pool = Pool(Certificates(cacert, cert, key) if tls else None)
+        self._pool = Pool(listed, Certificates(cacert, cert, key) if tls else None)
         login = Login(login_token_file, login_token) if login_token_file or login_token else None
         nodes = Nodes(listed, self._pool, Credential(secret, auth_token_file), login)
         self._turns: dict[int, Turns] = {}  # by process, because a fork has no threads

@@ -18,7 +18,7 @@ from ._cache import Cache
 from ._caller import Caller, backoff
 from ._check_retries import CheckRetries
 from ._errors import Error
-from ._nodes import Failure
+from ._failure import Failure
 from ._offers import Offer, Offers, digest_of
 from ._report import FAILED, STOPPED, Reporter, reason_for
 

@@ -11,14 +11,13 @@ from contextlib import closing, suppress
 from typing import Any, NamedTuple
 
 from . import _cancel, _exit
+from ._call import Call, Kind
 from ._caller import Caller, backoff
 from ._errors import Error, RefusedError
 from ._files import Lane
 from ._follow import Follower
 from ._jobs import in_new_thread
-from ._nodes import Call
 from ._report import STOPPED, Reporter, reason_for
-from ._traffic import Kind
 from ._types import Tree, parse_entry
 
 _log = logging.getLogger("fencekv")

@@ -14,11 +14,11 @@ from dataclasses import replace
 from typing import TypeVar
 
 from . import _cancel
+from ._call import Call, Moment
 from ._caller import Caller, backoff
 from ._errors import CompactedError, Error, NotFoundError, UnavailableError
 from ._hedge import TICK
 from ._jobs import in_new_thread
-from ._nodes import Call, Moment
 from ._types import Entry, Event, Tree
 from ._watch import Watch
 

@@ -11,9 +11,10 @@ from dataclasses import dataclass, field
 from typing import ClassVar
 
 from . import _cancel, _clock, _files, _fork, _traffic
+from ._call import Answer, Copy, Kind
 from ._caller import Caller, backoff
-from ._nodes import Answer, Failure, Skipped
-from ._traffic import Copy, Exemptions, Kind
+from ._failure import Failure, Skipped
+from ._traffic import Exemptions
 from ._transport import Endpoint
 
 TICK = 0.25  # the longest sleep, because timers don't count the time of a suspend
@@ -116,7 +117,7 @@ class Hedge:
     def _start(self, copy: Copy) -> None:
         ended = self._ended
         nodes = self.caller.nodes
-        budget = nodes.traffic.budget
+        way = nodes.pool.way(copy.endpoint)
 
         # A copy that has lost the race continues, and so finds out whether its node is faulty.
         def run() -> None:
@@ -129,12 +130,12 @@ class Hedge:
                 if isinstance(error, Failure) and (error.lasting or not self.is_final(error)):
                     nodes.switch_from(copy.endpoint, error)
                 result = error
-            budget.under_way.discard(copy)
+            way.copies.discard(copy)
             ended.put((copy, result))
 
         _fork.halt_if_inherited()
         self._under_way.append(copy)
-        budget.under_way.add(copy)
+        way.copies.add(copy)
         try:
             _fork.thread(run).start()
         except RuntimeError:  # no thread starts while the program exits
@@ -150,9 +151,8 @@ class Hedge:
             self.caller.nodes.current = endpoint
 
     def _choose(self, due: list[Endpoint]) -> Endpoint | None:
-        budget = self.caller.nodes.traffic.budget
         for endpoint in due:
-            if budget.has_token() or not budget.is_slow(endpoint, self.kind):
+            if self.caller.nodes.pool.way(endpoint).admits_copy(self.kind):
                 return endpoint
         return None
 
@@ -204,11 +204,11 @@ class PatientHedge(Hedge):
         return None
 
     def _may_get_copy(self, endpoint: Endpoint) -> bool:
-        budget = self.caller.nodes.traffic.budget
-        is_slow = budget.is_slow(endpoint, self.kind)
+        way = self.caller.nodes.pool.way(endpoint)
         if len(self.caller.nodes.endpoints) == 1:
-            return budget.has_token() or not is_slow
-        return not is_slow and all(copy.endpoint != endpoint for copy in self._under_way)
+            return way.admits_copy(self.kind)
+        has_copy = any(copy.endpoint == endpoint for copy in self._under_way)
+        return not has_copy and not way.is_silent(self.kind)
 
     def _widen_after(self) -> float:
         return _traffic.REPORT_COPY_AFTER

@@ -13,6 +13,7 @@ from functools import partial
 from typing import NoReturn
 
 from . import _cancel, _clock, _files, _fork
+from ._call import Answer, Call, Copy
 from ._caller import Caller, backoff, is_forgotten, new_request
 from ._errors import (
     AccessError,
@@ -23,10 +24,9 @@ from ._errors import (
     UnavailableError,
     UnknownOutcomeError,
 )
+from ._failure import Failure
 from ._files import Lane
 from ._hedge import TICK, Hedge
-from ._nodes import Answer, Call, Failure
-from ._traffic import Copy
 from ._types import Receipt
 from ._writer import Writer
 

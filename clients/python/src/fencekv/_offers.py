@@ -8,11 +8,11 @@ import math
 from typing import Any, NamedTuple
 
 from . import _clock
+from ._call import Answer, Call, Kind
 from ._caller import Caller
 from ._errors import Error, RefusedError
+from ._failure import Failure
 from ._files import Lane
-from ._nodes import Answer, Call, Failure
-from ._traffic import Kind
 
 POLL = 25  # seconds. Proxies take a longer silence for a failure of the node
 

@@ -17,13 +17,14 @@ from dataclasses import replace
 from functools import partial
 
 from . import _clock, _fork
+from ._call import Answer, Call, Copy, Moment
 from ._caller import Caller, backoff, final_error, jitter, new_request
 from ._errors import Error, UnavailableError
+from ._failure import Failure, Skipped
 from ._files import Lane
 from ._hedge import TICK, Hedge
 from ._lease import release_call, send_renewal
-from ._nodes import Answer, Call, Failure, Moment, Skipped
-from ._traffic import MAX_REFUSAL_PAUSE, Copy
+from ._traffic import MAX_REFUSAL_PAUSE
 from ._turns import Turns
 
 _log = logging.getLogger("fencekv")

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from ._nodes import Call
+from ._call import Call
 from ._report_key import ReportKey
 
 _MAX_FIELDS = 5  # in a reason

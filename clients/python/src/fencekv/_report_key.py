@@ -9,10 +9,11 @@ from contextlib import suppress
 from functools import partial
 
 from . import _cancel, _clock, _traffic
+from ._call import Answer, Call
 from ._caller import Caller, new_request
 from ._errors import Error, RefusedError
+from ._failure import Failure
 from ._hedge import PatientHedge
-from ._nodes import Answer, Call, Failure
 from ._register import Registration, Send, is_refusal
 from ._turns import Turns
 

@@ -1,4 +1,4 @@
-"""The kinds of traffic, and their brakes. client/traffic.go has the same rules.
+"""The brakes for background traffic. client/traffic.go has the same rules.
 
 Each new connection costs a node a TLS handshake. So a fleet that answers slowness with new
 connections can keep a cluster down.
@@ -6,16 +6,12 @@ connections can keep a cluster down.
 
 from __future__ import annotations
 
-import enum
 import math
 import random
 import time
-from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from ._nodes import Failure
-    from ._transport import Endpoint
+from ._failure import Failure
+from ._transport import Endpoint
 
 LINGER = 20  # seconds that a slow handshake or request stays under way, to save its connection
 
@@ -32,29 +28,6 @@ _FIRST_PAUSE, _MAX_PAUSE = 1, 5  # of the backoff
 _TOKENS, _TOKEN_EVERY = 4, 15  # of the budget
 
 
-class Kind(enum.Enum):
-    """Each call declares its kind."""
-
-    # Has no brake.
-    ORDINARY = enum.auto()
-    # Keeps a lock or a registration. It replaces slow connections from the Budget.
-    URGENT = enum.auto()
-    # Follows or reports. It stays at the node that is being followed, shares its connections, and
-    # obeys the Backoff.
-    PATIENT = enum.auto()
-    # Begins to follow. It is patient, but no brake delays a program's start.
-    FIRST_READ = enum.auto()
-
-    @property
-    def is_patient(self) -> bool:
-        return self in (Kind.PATIENT, Kind.FIRST_READ)
-
-    @property
-    def awaits_handshake(self) -> bool:
-        """Whether a try waits for a handshake that another one has left, instead of dialing."""
-        return self in (Kind.URGENT, Kind.PATIENT)
-
-
 class Traffic:
     """The brakes of one client in one process.
 
@@ -64,11 +37,6 @@ class Traffic:
     def __init__(self) -> None:
         self.backoff = Backoff()
         self.budget = Budget()
-
-    def note_response(self, endpoint: Endpoint) -> None:
-        """Note any response of a node, even a refusal, to a call of any kind."""
-        self.backoff.silent.pop(endpoint, None)
-        self.budget.responded[endpoint] = time.monotonic()
 
 
 class Backoff:
@@ -83,6 +51,10 @@ class Backoff:
     def note_silence(self, failure: Failure) -> None:
         self._tried[failure.endpoint] = time.monotonic()
         self.silent[failure.endpoint] = failure
+
+    def note_response(self, endpoint: Endpoint) -> None:
+        """Note any response of a node, even a refusal, to a call of any kind."""
+        self.silent.pop(endpoint, None)
 
     def note_success(self) -> None:
         self._pause = 0  # the pause under way stays
@@ -127,36 +99,11 @@ class Exemptions:
         return True
 
 
-@dataclass(eq=False)
-class Copy:
-    """One try of a hedged call. It has a thread, and stays under way if its call moves on."""
-
-    endpoint: Endpoint
-    kind: Kind
-    overdue_at: float
-    reached_at: float | None = None  # when it got a connection, even one without a handshake
-    wanted: bool = True  # otherwise it must not be sent any more
-
-
 class Budget:
-    """Limits the copies for slow endpoints, because each of them needs a new connection.
-
-    An endpoint is slow while a copy is overdue there, and nothing has responded there since.
-    """
+    """Tokens for connections that replace silent ones. Only a Way spends them."""
 
     def __init__(self) -> None:
-        self.under_way: set[Copy] = set()
-        self.responded: dict[Endpoint, float] = {}
         self._empty_at = -math.inf  # the tokens have been growing since then
-
-    def is_slow(self, endpoint: Endpoint, kind: Kind) -> bool:
-        now = time.monotonic()
-        responded = self.responded.get(endpoint, -math.inf)
-        return any(
-            copy.overdue_at <= now and copy.reached_at is not None and copy.reached_at >= responded
-            for copy in self.under_way.copy()
-            if copy.endpoint == endpoint and copy.kind is kind
-        )
 
     def has_token(self) -> bool:
         return time.monotonic() >= self._empty_at + _TOKEN_EVERY
@@ -164,3 +111,6 @@ class Budget:
     def pay(self) -> None:
         full = time.monotonic() - _TOKENS * _TOKEN_EVERY
         self._empty_at = max(self._empty_at, full) + _TOKEN_EVERY
+
+    def refund(self) -> None:
+        self._empty_at -= _TOKEN_EVERY

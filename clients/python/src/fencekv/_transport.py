@@ -1,4 +1,4 @@
-"""Connections with deadlines, their pool, and TLS. Nothing here sends a request twice."""
+"""Connections with deadlines, and TLS. Nothing here sends a request twice."""
 
 from __future__ import annotations
 
@@ -9,17 +9,14 @@ import os
 import socket
 import ssl
 import time
-from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Literal, NamedTuple, Optional, TypeVar, Union, cast
 from urllib.parse import urlsplit
 
-from . import _cancel, _clock, _files, _fork
+from . import _cancel, _clock, _fork
 from ._files import Lane
-from ._names import Names
-from ._traffic import LINGER
 
 _T = TypeVar("_T")
 
@@ -28,13 +25,10 @@ File = Optional[Union[str, "os.PathLike[str]"]]
 Group = Union[Lane, Literal["patient", "new"]]
 
 NETWORK_ERRORS = (OSError, http.client.HTTPException)
+HANDSHAKE_POLL = 0.05
 
 _CONNECT_TIMEOUT = 3
-_MAX_IDLE = 64  # connections of one lane to one node
 _IDLE_TIMEOUT = 60  # below the node's, so that a write doesn't meet a connection as it closes
-_PATIENT_IDLE_TIMEOUT = 15  # a connection that several renewals have not needed is one too many
-_MAX_LEFT_HANDSHAKES = 8  # at one node
-_HANDSHAKE_POLL = 0.05
 _REREAD_AFTER = 1  # seconds between two looks at the files for TLS
 
 
@@ -77,7 +71,7 @@ class _TimedSocket(io.RawIOBase):
     def __init__(self, sock: socket.socket) -> None:
         self._sock = sock
         self.deadline = 0.0
-        self.extend: Callable[[], float] | None = None  # gives a read one later deadline
+        self.extensions: Iterator[float] = iter(())  # later deadlines for a read that times out
 
     def sendall(self, data: bytes) -> None:
         rest = memoryview(data)
@@ -91,14 +85,13 @@ class _TimedSocket(io.RawIOBase):
         return True
 
     def readinto(self, buffer: Any) -> int:
-        try:
-            return _finish(self._sock, self.deadline, self._sock.recv_into, buffer)
-        except socket.timeout as error:
-            if error.errno or not self.extend:
-                raise
-        self.deadline = self.extend()
-        self.extend = None
-        return self.readinto(buffer)
+        while True:
+            try:
+                return _finish(self._sock, self.deadline, self._sock.recv_into, buffer)
+            except socket.timeout as error:
+                if error.errno or (later := next(self.extensions, None)) is None:
+                    raise
+            self.deadline = later
 
     def close(self) -> None:
         """Do nothing. Each answer closes its file, but the socket belongs to the Connection."""
@@ -108,11 +101,17 @@ class Connection:
     """An open connection to a node. One thread uses it at a time."""
 
     def __init__(
-        self, endpoint: Endpoint, group: Group, sock: socket.socket, tls: ssl.SSLContext | None
+        self,
+        endpoint: Endpoint,
+        group: Group,
+        sock: socket.socket,
+        tls: ssl.SSLContext | None,
+        dialed_at: float,
     ) -> None:
         self._sock = sock
         self.endpoint = endpoint
         self.group = group
+        self.dialed_at = dialed_at
         self.idle_since = time.monotonic()
         self._tls = tls
         self._pid = os.getpid()
@@ -121,9 +120,9 @@ class Connection:
         self._http = http.client.HTTPConnection(endpoint.host, endpoint.port)
         self._http.sock = cast(socket.socket, self._timed)
 
-    def set_deadline(self, deadline: float, extend: Callable[[], float] | None = None) -> None:
+    def set_deadline(self, deadline: float, extensions: Iterable[float] = ()) -> None:
         self._timed.deadline = deadline
-        self._timed.extend = extend
+        self._timed.extensions = iter(extensions)
 
     def send(
         self, method: str, target: str, headers: dict[str, Any], body: bytes | None
@@ -194,170 +193,24 @@ class Certificates:
         self._context, self._contents = context, contents
 
 
-class Demand(NamedTuple):
-    """What a try asks of the Pool."""
-
-    endpoint: Endpoint
-    lane: Lane
-    group: Group
-    awaits_handshake: bool  # that another try has left
-    on_contact: Callable[[], None]  # is called when the node is reached, before any wait for TLS
-    on_late: Callable[[Connection], None]  # gets the connection if its handshake outlasts the try
+def step_timeout(deadline: float) -> float:
+    """Return how long a try waits for a lookup, a dial or a handshake."""
+    return min(_clock.time_until(deadline), _CONNECT_TIMEOUT)
 
 
-class Pool:
-    """Opens connections, and keeps idle ones for later calls of the same group."""
-
-    def __init__(self, certificates: Certificates | None) -> None:
-        self.names = Names()
-        self._certificates = certificates
-        self._idle: dict[tuple[Endpoint, Group], deque[Connection]] = {}
-        # Handshakes that calls have left to a thread, with the process that has this thread.
-        self._left: dict[ssl.SSLSocket, tuple[Endpoint, int]] = {}
-
-    def connect(self, demand: Demand, deadline: float) -> Connection:
-        _fork.halt_if_inherited()
-        endpoint, lane, group, awaits_handshake, on_contact, _ = demand
-        tls = self._certificates.context() if self._certificates and endpoint.tls else None
-        # Without a free file, another node would be no better. But leave time for the response.
-        last_look = deadline - _clock.time_until(deadline) / 2
-        last_wait = min(deadline, _clock.now() + _CONNECT_TIMEOUT)
-        pause = _files.POLL * (4 if lane is Lane.WAIT else 1)
-        while True:
-            waits = awaits_handshake and self._count_left(endpoint) > 0
-            if connection := self._take(endpoint, group, tls) or self._take(endpoint, "new", tls):
-                connection.group = group
-                on_contact()
-                return connection
-            if waits:
-                on_contact()
-                _cancel.sleep(min(_clock.time_until(last_wait), _HANDSHAKE_POLL))
-                continue
-            try:
-                _files.make_room(lane, lambda: self.close(keep_renewal=True))
-                return Connection(endpoint, group, self._open(demand, tls, deadline), tls)
-            except OSError as error:
-                if not _files.is_shortage(error) or _clock.now() + pause > last_look:
-                    raise
-            _cancel.sleep(pause)
-
-    def put_back(self, connection: Connection) -> None:
-        connection.set_deadline(0)
-        connection.idle_since = time.monotonic()
-        key = connection.endpoint, connection.group
-        self._idle.setdefault(key, deque(maxlen=_MAX_IDLE)).append(connection)
-        if connection.group == "patient":
-            self._close_surplus()
-
-    def drop(self, endpoint: Endpoint, group: Group) -> None:
-        """Make the next try at endpoint look its name up, and not reuse a connection.
-
-        Renewals and patient calls give up their connections only after their own failures.
-        """
-        for each in group, Lane.CALL, Lane.WAIT:
-            self._idle.pop((endpoint, each), None)
-
-    def close(self, keep_renewal: bool = False) -> None:
-        self._left.clear()
-        for (_, group), idle in self._idle.copy().items():
-            kept = 1 if keep_renewal and group in (Lane.RENEWAL, "patient") else 0
-            with suppress(IndexError):
-                while len(idle) > kept:
-                    idle.popleft().close()
-
-    def _take(
-        self, endpoint: Endpoint, group: Group, tls: ssl.SSLContext | None
-    ) -> Connection | None:
-        with suppress(LookupError):
-            while not (connection := self._idle[endpoint, group].pop()).is_reusable(tls):
-                connection.close()
-            return connection
-        return None
-
-    def _close_surplus(self) -> None:
-        """Close what a failover or an overlap has left, because each connection costs a node."""
-        too_old = time.monotonic() - _PATIENT_IDLE_TIMEOUT
-        for (_, group), idle in self._idle.copy().items():
-            with suppress(IndexError):
-                while group in ("patient", "new") and idle[0].idle_since < too_old:
-                    idle.popleft().close()
-
-    def _open(self, demand: Demand, tls: ssl.SSLContext | None, deadline: float) -> socket.socket:
-        def timeout() -> float:
-            return min(_clock.time_until(deadline), _CONNECT_TIMEOUT)
-
-        endpoint = demand.endpoint
-        addresses = self.names.resolve(endpoint.host, endpoint.port, timeout())
-        address = addresses[endpoint.address % len(addresses)]
-        family, *_, target = socket.getaddrinfo(address, endpoint.port, 0, socket.SOCK_STREAM)[0]
-        sock = socket.socket(family)
-        try:
-            if not _files.has_room(demand.lane, 0):  # many threads may have seen the same room
-                raise _files.shortage()
-            _fork.keep_from_children(sock)
-            _connect(sock, target, timeout())
-            demand.on_contact()
-            if not tls:
-                return sock
-            end = _clock.now() + timeout()
-            name = endpoint.host
-            secure = tls.wrap_socket(sock, server_hostname=name, do_handshake_on_connect=False)
-        except BaseException:
-            sock.close()
-            raise
-        try:
-            _fork.keep_from_children(secure)
-            _shake_hands(secure, end, _cancel.check)
-        except (socket.timeout, _cancel.Cancelled):
-            self._leave_handshake(demand, secure)
-            raise
-        except BaseException:
-            secure.close()
-            raise
-        return secure
-
-    def _leave_handshake(self, demand: Demand, sock: ssl.SSLSocket) -> None:
-        """Finish a handshake for a later call. A slow node would only get slower with a new one."""
-        endpoint = demand.endpoint
-
-        def check_open() -> None:
-            if sock not in self._left:
-                raise OSError("the pool was closed")
-
-        def finish() -> None:
-            try:
-                _shake_hands(sock, _clock.now() + LINGER, check_open)
-                demand.on_late(Connection(endpoint, "new", sock, sock.context))
-            except OSError:
-                sock.close()
-            finally:
-                self._left.pop(sock, None)
-
-        if self._count_left(endpoint) < _MAX_LEFT_HANDSHAKES:
-            self._left[sock] = endpoint, os.getpid()
-            with suppress(RuntimeError):  # no thread starts while the program exits
-                _fork.thread(finish).start()
-                return
-        self._left.pop(sock, None)
-        sock.close()
-
-    def _count_left(self, endpoint: Endpoint) -> int:
-        return list(self._left.copy().values()).count((endpoint, os.getpid()))
-
-
-def _shake_hands(sock: ssl.SSLSocket, deadline: float, check: Callable[[], None]) -> None:
+def shake_hands(sock: ssl.SSLSocket, deadline: float, check: Callable[[], None]) -> None:
     """Continue a handshake until check raises an exception. That leaves the socket intact."""
 
     def attempt(seconds: float) -> None:
         check()
-        sock.settimeout(min(seconds, _HANDSHAKE_POLL))
+        sock.settimeout(min(seconds, HANDSHAKE_POLL))
         sock.do_handshake()
 
     _clock.wait(deadline, attempt)
     check()
 
 
-def _connect(sock: socket.socket, target: Any, timeout: float) -> None:
+def dial(sock: socket.socket, target: Any, timeout: float) -> None:
     sock.settimeout(timeout)
     try:
         sock.connect(target)

@@ -9,10 +9,11 @@ from http.client import HTTPResponse
 from typing import Any
 
 from . import _clock, _fork
+from ._call import Call
 from ._caller import Caller, backoff, final_error
 from ._errors import describe
+from ._failure import Failure, Skipped
 from ._files import Lane
-from ._nodes import Call, Failure, Skipped
 from ._retries import State, decide
 from ._transport import NETWORK_ERRORS, Connection
 from ._types import Event, parse_entry

@@ -6,8 +6,8 @@ import base64
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from ._call import Call, without_none
 from ._caller import Caller
-from ._nodes import Call, without_none
 from ._types import Check, Delete, Put, Receipt, Request
 
 

@@ -21,10 +21,10 @@ from typing import Any
 
 from . import _fork
 from ._async import AsyncLease
+from ._call import Call
 from ._errors import LeaseLostError
 from ._jobs import Job, in_new_thread
 from ._lease import Lease
-from ._nodes import Call
 
 __all__ = ["Registration", "register"]
 
