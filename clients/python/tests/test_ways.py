@@ -5,7 +5,6 @@ If one fails, a program loses its lock at a healthy cluster, or costs a slow one
 
 from __future__ import annotations
 
-import asyncio
 import itertools
 import os
 import queue
@@ -19,6 +18,7 @@ from unittest import mock
 
 import fencekv
 from fencekv._call import Answer, Call, Copy, Kind
+from fencekv._cancel import Cancelled, Scope
 from fencekv._failure import Failure, Skipped
 from fencekv._files import Lane
 from fencekv._names import Names
@@ -319,7 +319,8 @@ class Lookups(Simulated):
         self.resolve(OLD)
         self.give_up()
         self.now += 0.3
-        self.assertEqual(self.resolve(tls=True), OLD)
+        self.addCleanup(self.answers.put, NEW)
+        self.assertEqual(in_thread(self.resolve, tls=True).result(PATIENCE), OLD)
         self.answers.put(NEW)
         wait_for(lambda: self.resolve(tls=True) == NEW)
 
@@ -336,14 +337,10 @@ class Lookups(Simulated):
         self.give_up()
         wait_for(lambda: len(self.asked) == 2)
 
-    def test_cancelled_task_leaves_its_lookup(self) -> None:
-        self.patch("fencekv._jobs._CLEANUP_TIMEOUT", 2 * PATIENCE)
-
-        async def main() -> None:
-            get = asyncio.ensure_future(fencekv.AsyncClient("kv.test").get("k"))
-            await asyncio.to_thread(wait_for, lambda: self.asked)
-            get.cancel()
-            await asyncio.wait([get], timeout=PATIENCE)
-            self.assertTrue(get.cancelled())
-
-        asyncio.run(main())
+    def test_cancelled_task_stops_waiting(self) -> None:
+        self.addCleanup(self.answers.put, OLD)
+        scope = Scope()
+        result = in_thread(scope.run, self.resolve)
+        wait_for(lambda: self.asked)
+        scope.cancel()
+        self.assertIsInstance(result.exception(PATIENCE), Cancelled)
