@@ -6,7 +6,7 @@
 // cluster always commits. Clients run in a private mount namespace, where the test's name server is the
 // only one. That needs root.
 //
-//	go test ./test/clients/contract/network -run 'TestFaults/python/NAT'
+//	go test ./test/clients/contract/network -run 'TestFaultsOfNetworks/python/NAT'
 //
 // A client needs a driver: a program that reads lines "ID CLIENT CALL ARGUMENTS…", and runs each at once.
 // When a call ends, the driver prints its ID, followed by the error if it has failed.

@@ -25,7 +25,7 @@ import (
 var maxTrials = flag.Int("trials", 3, "how often a case may run if it fails while the machine stalls")
 
 // If this fails, a program loses its lock, or stops writing or getting changes, although its cluster is healthy.
-func TestFaults(t *testing.T) { newWorld(t).run(t, clientKinds, allCases()) }
+func TestFaultsOfNetworks(t *testing.T) { newWorld(t).run(t, clientKinds, allCases()) }
 
 type testCase struct {
 	fault   fault
