@@ -39,7 +39,7 @@ var shippedProxies = map[string]struct {
 		plaintext:    []edit{{"LISTEN .*", "LISTEN;"}, {".*ssl_.*", ""}, {"https:", "http:"}},
 	},
 	"haproxy": {
-		file: "haproxy/haproxy.cfg", clientsAtOnce: 2, // its health checks cost six handshakes a second for each case
+		file: "haproxy/haproxy.cfg", clientsAtOnce: 1, // its health checks cost six handshakes a second for each case
 		always:       []edit{{"bind :443", "http-request set-header " + headerProtocol + " %HV\nbind LISTEN"}, {"\nglobal", "$0\nmaxconn 200"}},
 		withoutHTTP2: []edit{{"alpn h2,", "alpn "}},
 		plaintext:    []edit{{" ssl .*", ""}},
