@@ -187,7 +187,7 @@ func (c *Client) repeat(ctx context.Context, op *Call, s retryState, start time.
 	var beforeLate tryResult // the last failure before a round that began too late to expect a response
 	for tries, received := 1, start; ; tries++ {
 		var endpoint target
-		if endpoint, op.hasSpare = c.endpoints.next(op.routing(), s.tried); tries == 1 {
+		if endpoint, op.hasSpare = c.nextTarget(op.routing(), s.tried); tries == 1 {
 			endpoint = cmp.Or(op.first, endpoint)
 		}
 		a, err := c.try(ctx, op, endpoint)

@@ -125,7 +125,7 @@ func (c *Client) countNodes(ctx context.Context, limit time.Duration) *census {
 // askStore sends no secret, because everybody gets the status. A node that refuses even that can grant
 // no lock, and has no vote.
 func (c *Client) askStore(ctx context.Context, t target) vote {
-	if conn := c.links.current(t, c.AuthToken()); conn != nil && conn.store != "" { // that saves a handshake
+	if conn := c.ways.at(t).shared.currentLink(c.AuthToken()); conn != nil && conn.store != "" { // that saves a handshake
 		return vote{conn.store, conn.nodeName()}
 	}
 	response, err := c.sendHTTP(ctx, &Call{Method: http.MethodGet, Path: wire.RouteStatus}, t, "")

@@ -69,7 +69,8 @@ type Config struct {
 	// Transport replaces the HTTP transport, for example to trace requests. Wrap the result of
 	// NewTransport to keep its timeouts. A Transport must not retry requests itself, because the
 	// client could then no longer tell whether a write took effect. Renewals use a clone of an
-	// *http.Transport, so that they have their own connections. Default: NewTransport(TLS).
+	// *http.Transport, so that they have their own connections. So do other calls once its connections
+	// have gone silent. Default: NewTransport(TLS).
 	Transport http.RoundTripper
 
 	// Dial opens the connections to the nodes, for example through a tunnel. It gets their names
@@ -87,7 +88,6 @@ type Config struct {
 type Client struct {
 	cfg        Config
 	http       *http.Client
-	links      *links
 	endpoints  *endpoints
 	dialer     *dialer // nil if the caller has set Config.Transport or Config.Dial
 	credential *credential
@@ -101,17 +101,14 @@ type Client struct {
 	putting  map[traffic]*putTurns // of registrations, and of reports
 
 	// See traffic.
-	backoff       *patientBackoff
-	budget        connectionBudget
-	patientBudget connectionBudget
-	urgentHTTP    *urgentRequests
+	backoff *patientBackoff
+	ways    *ways
+
+	leaderProbe   soleTask // see connectInBackground
+	ownsTransport bool     // the caller has not set Config.Transport
 
 	census   atomic.Pointer[census] // nil before the first lock
 	counting chan struct{}          // holds a value while a call updates census
-
-	// These carry only renewals.
-	reservedLinks *links
-	reservedHTTP  reservedTransports
 
 	mu sync.Mutex // guards the fields below
 
@@ -122,7 +119,8 @@ type Client struct {
 // New returns a client for the cluster that cfg describes. It does not connect yet, so it also
 // succeeds while the cluster is down.
 func New(cfg Config) (*Client, error) {
-	isDefault := cfg.Transport == nil && cfg.Dial == nil
+	ownsTransport := cfg.Transport == nil
+	isDefault := ownsTransport && cfg.Dial == nil
 	if err := cfg.normalize(); err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}
@@ -150,12 +148,10 @@ func New(cfg Config) (*Client, error) {
 	if cfg.PlainHTTP {
 		c.plain = newPlainCalls()
 	}
+	c.ownsTransport = ownsTransport
 	c.counting = make(chan struct{}, 1)
-	c.links = &links{client: c, to: make(map[target]*upgrade)}
-	c.reservedLinks = &links{client: c, to: make(map[target]*upgrade)}
 	c.endpoints = newEndpoints(cfg.Endpoints, c.trustedURL)
-	c.budget.size, c.patientBudget.size = budgetSize, patientBudgetSize
-	c.backoff, c.urgentHTTP = newPatientBackoff(c.endpoints), newUrgentRequests(&c.budget)
+	c.backoff, c.ways = newPatientBackoff(c.endpoints), newWays(c)
 	if isDefault {
 		c.dialer = newDialer(c.endpoints)
 	}
@@ -195,16 +191,16 @@ func (e plaintextError) Error() string {
 
 // Close closes idle connections. It does not interrupt calls, and leases are still renewed.
 func (c *Client) Close() {
-	c.links.close()
-	c.reservedLinks.close()
-	c.urgentHTTP.close()
-	c.reservedHTTP.closeIdleConnections()
+	c.leaderProbe.stop()
+	c.ways.close()
 	c.http.CloseIdleConnections()
-	c.dialer.closeIdleConnections()
 }
 
 // tryTimeout returns how long one try may take, apart from waiting for a lock or for changes.
 func (cfg *Config) tryTimeout() time.Duration { return max(cfg.Timeout/3, time.Second) }
+
+// openTimeout returns how long a link may take to open before another attempt may do better.
+func (cfg *Config) openTimeout() time.Duration { return cfg.tryTimeout() + upgradeTimeout }
 
 // normalize checks cfg and fills in the defaults.
 func (cfg *Config) normalize() error {
@@ -254,9 +250,9 @@ func (cfg *Config) normalize() error {
 	return nil
 }
 
-// nextEndpoint returns where to send a single try: the leader if it is known.
+// nextEndpoint returns where to send a single try: the leader if it is known and listed.
 func (c *Client) nextEndpoint() target {
-	next, _ := c.endpoints.next(routing{}, nil)
+	next, _ := c.endpoints.next(routing{prefer: listedLeader}, nil)
 	return next
 }
 

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"net"
 	"net/http"
@@ -17,8 +16,10 @@ import (
 
 const (
 	// maxAddresses is how many addresses of one name are used.
-	maxAddresses  = 32
-	lookupTimeout = 3 * time.Second
+	maxAddresses = 32
+	// lookupTimeout is how long a dial waits for its lookup. The lookup continues, and serves the next dial.
+	lookupTimeout  = 3 * time.Second
+	lookUpAllAfter = 500 * time.Millisecond // see lookUpOthers
 )
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
@@ -29,7 +30,7 @@ type dialFunc = func(ctx context.Context, network, address string) (net.Conn, er
 // Each new connection resolves the name, so a change in DNS needs no restart.
 type dialer struct {
 	endpoints *endpoints
-	lookup    func(ctx context.Context, host string) ([]string, error)
+	resolver  *lookup.Resolver
 
 	mu         sync.Mutex          // guards the fields below
 	addresses  map[string][]string // by URL
@@ -40,7 +41,10 @@ type dialer struct {
 type ownTransport struct{ base, own *http.Transport }
 
 func newDialer(e *endpoints) *dialer {
-	return &dialer{endpoints: e, lookup: net.DefaultResolver.LookupHost, addresses: map[string][]string{}, transports: map[target]ownTransport{}}
+	return &dialer{
+		endpoints: e, resolver: lookup.New(net.DefaultResolver.LookupHost),
+		addresses: map[string][]string{}, transports: map[target]ownTransport{},
+	}
 }
 
 // transport returns a transport like base whose connections go to t. A nil dialer returns base.
@@ -54,9 +58,6 @@ func (d *dialer) transport(base *http.Transport, t target) *http.Transport {
 	if old.base == base {
 		return old.own
 	}
-	if old.own != nil { // the certificates have changed
-		old.own.CloseIdleConnections()
-	}
 	own := base
 	if hasName(t.url) {
 		own = base.Clone()
@@ -66,29 +67,6 @@ func (d *dialer) transport(base *http.Transport, t target) *http.Transport {
 	}
 	d.transports[t] = ownTransport{base, own}
 	return own
-}
-
-// resolveAgain makes the next try at t look its name up, and not reuse a connection.
-func (d *dialer) resolveAgain(t target) {
-	if d == nil {
-		return
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if transport := d.transports[t]; transport.own != transport.base {
-		transport.own.CloseIdleConnections()
-	}
-}
-
-func (d *dialer) closeIdleConnections() {
-	if d == nil {
-		return
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, t := range d.transports {
-		t.own.CloseIdleConnections()
-	}
 }
 
 func (d *dialer) dial(ctx context.Context, dial dialFunc, t target, network, address string) (net.Conn, error) {
@@ -110,9 +88,14 @@ func (d *dialer) dial(ctx context.Context, dial dialFunc, t target, network, add
 func (d *dialer) resolve(ctx context.Context, url, host string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	found, err := d.lookup(ctx, host)
-	if err != nil || len(found) == 0 {
-		return nil, cmp.Or[error](err, &net.DNSError{Err: "no address", Name: host, IsNotFound: true})
+	fallback := lookup.Never
+	if strings.HasPrefix(url, "https:") { // the certificate shows whether an old address is still the node's
+		fallback = lookup.UnlessRemoved
+	}
+	defer time.AfterFunc(lookUpAllAfter, func() { d.lookUpOthers(ctx, host) }).Stop()
+	found, err := d.resolver.Resolve(ctx, host, fallback)
+	if err != nil {
+		return nil, err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -125,6 +108,33 @@ func (d *dialer) resolve(ctx context.Context, url, host string) ([]string, error
 	d.addresses[url] = hosts
 	d.endpoints.setAddresses(url, len(hosts))
 	return hosts, nil
+}
+
+// lookUpOthers begins the lookups of the other listed names, because that of slow takes long. Otherwise each try of a
+// call would begin another slow lookup, and none would see its answer.
+func (d *dialer) lookUpOthers(ctx context.Context, slow string) {
+	for _, url := range d.endpoints.urls {
+		if host := hostOf(url); hasName(url) && host != slow {
+			go func() { _, _ = d.resolver.Resolve(ctx, host, lookup.Never) }() // the resolver keeps a slow answer
+		}
+	}
+}
+
+// resolving returns a dialFunc whose lookups don't count against the timeout of dial. It is for the names that no
+// dialer resolves: that of a proxy, and all names with NewTransport.
+func resolving(dial dialFunc) dialFunc {
+	resolver := lookup.New(net.DefaultResolver.LookupHost)
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		host, port, _ := net.SplitHostPort(address) // dial reports a bad address
+		if _, err := netip.ParseAddr(host); err == nil || host == "" {
+			return dial(ctx, network, address)
+		}
+		hosts, err := resolver.Resolve(ctx, host, lookup.Never)
+		if err != nil {
+			return nil, &net.OpError{Op: "dial", Net: network, Err: err}
+		}
+		return lookup.DialFirst(ctx, dial, network, hosts, port)
+	}
 }
 
 // hasName reports whether the host of endpoint is a name, and not an IP address.

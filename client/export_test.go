@@ -6,6 +6,9 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/sys/lookup"
 )
 
 // StepWallClock makes c see a wall clock that jumps forward by step at the time at. That is also
@@ -26,9 +29,9 @@ func (c *Client) Leader() string {
 	return c.endpoints.leader.url
 }
 
-// Resolve makes c ask lookup instead of DNS.
-func (c *Client) Resolve(lookup func(host string) []string) {
-	c.dialer.lookup = func(_ context.Context, host string) ([]string, error) { return lookup(host), nil }
+// Resolve makes c ask dns instead of DNS.
+func (c *Client) Resolve(dns func(host string) []string) {
+	c.dialer.resolver = lookup.New(func(_ context.Context, host string) ([]string, error) { return dns(host), nil })
 }
 
 // MaxRenewing is how many renewals a client has under way at most.
@@ -43,9 +46,29 @@ func (c *Client) DialLinks(dial func(address string) (net.Conn, error)) {
 
 // DelayLinkTimers lets the links of c see their deadlines only after d, as if the process were paused.
 func (c *Client) DelayLinkTimers(d time.Duration) {
-	c.links.mu.Lock()
-	defer c.links.mu.Unlock()
-	for _, u := range c.links.to {
-		u.conn.expirer.Reset(d)
+	c.ways.mu.Lock()
+	defer c.ways.mu.Unlock()
+	for _, ways := range c.ways.to {
+		if u := ways.shared.link; u != nil {
+			u.conn.expirer.Reset(d)
+		}
 	}
+}
+
+// UseNetwork replaces TCP and DNS below a client with the default transport.
+func (c *Client) UseNetwork(dial lookup.DialFunc, dns lookup.Func) {
+	transport := currentTransport(c.cfg.Transport)
+	transport.DialContext, transport.Proxy = dial, nil
+	c.dialer.resolver = lookup.New(dns)
+}
+
+// Traffic is the kind of a call.
+type Traffic = traffic
+
+const Ordinary, Urgent, Patient, Prompt = ordinary, urgent, patient, prompt
+
+// Try makes one try of a read at the endpoint with that index.
+func (c *Client) Try(ctx context.Context, t Traffic, endpoint int) error {
+	_, err := c.try(ctx, &Call{Method: http.MethodGet, Path: wire.RouteKV, traffic: t}, target{url: c.cfg.Endpoints[endpoint]})
+	return err
 }

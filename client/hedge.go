@@ -63,7 +63,7 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 		tried := slices.Collect(maps.Keys(due))
 		next := slices.MinFunc(tried, func(a, b target) int { return due[a].Compare(due[b]) })
 		at := due[next]
-		if fresh, _ := l.client.endpoints.next(l.routing(), tried); due[fresh].IsZero() && !at.Before(widenAt) {
+		if fresh, _ := l.client.nextTarget(l.routing(), tried); due[fresh].IsZero() && !at.Before(widenAt) {
 			next, at = fresh, widenAt
 		}
 		if at.Before(busyUntil) {
@@ -97,7 +97,7 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 				widenAt = now.Add(l.hedgeAfter())
 			}
 			start(next, now, func() error {
-				l.linksTo(next).replaceIfSilent(ctx, next, l.traffic)
+				l.wayTo(next).replaceIfSilent(ctx, l.traffic)
 				return l.renewAtNode(ctx, next)
 			})
 		}
@@ -113,10 +113,10 @@ func (l *Lease) moveOn(slow, fast target) {
 	}
 }
 
-// linksTo returns the links over which the renewals reach endpoint.
-func (l *Lease) linksTo(endpoint target) *links {
+// wayTo returns the way whose link takes the renewals to endpoint.
+func (l *Lease) wayTo(endpoint target) *way {
 	if l.traffic == patient {
-		return l.client.links
+		return l.client.ways.at(endpoint).shared
 	}
-	return l.client.renewalLinks(endpoint, l.client.AuthToken())
+	return l.client.renewalWay(endpoint, l.client.AuthToken())
 }

@@ -188,7 +188,7 @@ func nextPause(pause *backoff.ExponentialBackOff, err error) time.Duration {
 // The lease is over only if leaseEnded is true for the error. After any other error, for example a
 // lost answer, the renewal may have succeeded or not.
 func (l *Lease) renew(ctx context.Context) error {
-	node, _ := l.client.endpoints.next(l.routing(), nil)
+	node, _ := l.client.nextTarget(l.routing(), nil)
 	return l.hedge(ctx, node, nil, time.Now(), func() error { return l.renewAtNode(ctx, node) })
 }
 
@@ -208,7 +208,8 @@ func (l *Lease) noteRenewal(node target, a *Answer, err error) error {
 	if err == nil {
 		remainingMs, err = decodeRemainingMs(a)
 	}
-	if err != nil && !leaseEnded(err) && !errors.Is(err, errPaused) {
+	ownFault := errors.Is(err, errPaused) || l.ctx.Err() != nil // each new report cancels the last one's renewal
+	if err != nil && !leaseEnded(err) && !ownFault {
 		l.client.endpoints.switchFrom(node, err)
 	}
 	l.mu.Lock()

@@ -15,7 +15,6 @@ import (
 type linkCall struct {
 	conn      *linkConn
 	deadline  time.Time
-	traffic   traffic
 	op        link.Op    // of a compact call
 	request   *link.Call // belongs to the caller
 	lane      *lane

@@ -52,12 +52,12 @@ type linkConn struct {
 	frames      *link.Conn
 	store       string // ID of the node's store; empty if the node names none
 	opened      time.Time
-	maxQuiet    int               // value of quiet at which the link counts as broken
-	retired     atomic.Bool       // it accepts no more calls; changes only under mu
-	budget      *connectionBudget // for replacing it; nil if it opened quickly; set before the first call
-	lostCall    atomic.Bool       // one has timed out, and nothing has arrived since it was sent; changes only under mu
-	lacksConfig atomic.Bool       // the node is older than 0.7.0, and serves configuration only over plain HTTP
-	spare       sync.Pool         // of *linkCall, see Answer.recycle
+	maxQuiet    int         // value of quiet at which the link counts as broken
+	retired     atomic.Bool // it accepts no more calls; changes only under mu
+	way         *way        // set before the first call
+	lostCall    atomic.Bool // one has timed out, and nothing has arrived since it was sent; changes only under mu
+	lacksConfig atomic.Bool // the node is older than 0.7.0, and serves configuration only over plain HTTP
+	spare       sync.Pool   // of *linkCall, see Answer.recycle
 
 	holders  lane // renewals and releases
 	compact  lane // other compact calls
@@ -72,6 +72,7 @@ type linkConn struct {
 	crowded    bool                 // the newest call began while another had no answer
 	lastID     uint32
 	received   uint64      // number of frames
+	responded  bool        // to any call
 	askedAt    time.Time   // when the first call since the last frame was sent; zero if there is none
 	renewed    roundTrip   // of the renewal that has succeeded last
 	quiet      int         // ping intervals since the last frame, while answers are due
@@ -208,19 +209,18 @@ func (c *linkConn) retire() {
 	c.closeIfUnused()
 }
 
-// replace is retire for a link that is slow or of no use at the moment. It does nothing if the budget is used up.
-func (c *linkConn) replace() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.retireFromBudget()
-	c.closeIfUnused()
-}
-
 // isSilent reports whether a call was sent some time ago, and nothing has arrived since.
 func (c *linkConn) isSilent() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.lostCall.Load() || !c.askedAt.IsZero() && time.Since(c.askedAt) >= minSilence
+}
+
+// hasResponded reports whether the node has begun a response to any call.
+func (c *linkConn) hasResponded() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.responded
 }
 
 // nodeName returns the name of the node at the other end.
@@ -311,6 +311,7 @@ func (c *linkConn) receive(f link.Frame) error {
 	case call.answered:
 		return link.ErrProtocol
 	default:
+		c.responded = true
 		return c.beginAnswer(call, f)
 	}
 	return nil
@@ -375,9 +376,6 @@ func (c *linkConn) abandon(call *linkCall, err error) {
 	timedOut := errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, errPaused)
 	if timedOut && call.received == c.received && time.Since(call.answer.Sent) >= minSilence {
 		c.lostCall.Store(true)
-		if call.traffic == ordinary { // the others keep the link until a new one works, see links.connect
-			c.retireFromBudget() // the next try must not vanish in the same connection
-		}
 	}
 	c.frames.Send(link.Frame{Kind: link.KindCancel, ID: call.id})
 	call.finish(err)
@@ -389,12 +387,6 @@ func (c *linkConn) expireBy(deadline time.Time) {
 	if c.expireAt.IsZero() || deadline.Before(c.expireAt) {
 		c.expireAt = deadline
 		c.expirer.Reset(max(time.Until(deadline), deadlineStep))
-	}
-}
-
-func (c *linkConn) retireFromBudget() {
-	if !c.retired.Load() && c.budget.spend() {
-		c.retired.Store(true)
 	}
 }
 

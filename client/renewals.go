@@ -49,10 +49,12 @@ func (c *Client) renewTogether(leases []*Lease) {
 			l.endIfExpired()
 		}
 	}
-	endpoint, token := c.nextEndpoint(), c.AuthToken()
+	token := c.AuthToken()
+	var endpoint target
 	var conn *linkConn
 	if slices.ContainsFunc(leases, func(l *Lease) bool { return l.traffic == urgent }) {
-		conn = c.renewalLinks(endpoint, token).current(endpoint, token)
+		endpoint = c.renewalTarget()
+		conn = c.renewalWay(endpoint, token).currentLink(token)
 	}
 	ids, started := randomid.Many(len(leases)), make([]*renewal, 0, len(leases))
 	for i, l := range leases {
@@ -80,8 +82,8 @@ func (r *renewal) queue(conn *linkConn, endpoint target, id string, sent time.Ti
 	r.call = conn.spare.Get().(*linkCall)
 	*r.call = linkCall{
 		conn: conn, done: r.call.done, answer: Answer{Sent: sent, endpoint: endpoint},
-		deadline: sent.Add(l.client.cfg.tryTimeout()), traffic: l.traffic,
-		op: link.Renew, request: &r.request, lane: &conn.holders, cost: link.Cost(len(payload), 0),
+		deadline: sent.Add(l.client.cfg.tryTimeout()),
+		op:       link.Renew, request: &r.request, lane: &conn.holders, cost: link.Cost(len(payload), 0),
 	}
 	return conn.tryQueue(r.call, payload)
 }

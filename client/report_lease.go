@@ -18,7 +18,7 @@ func (l *Lease) routing() routing {
 	if l.traffic == patient {
 		return routing{prefer: sameNode}
 	}
-	return routing{}
+	return urgentRenewals
 }
 
 // nextTraffic returns the traffic of the next try to renew.
@@ -54,6 +54,6 @@ func (l *Lease) isOnlyBusy(node target) bool {
 	if l.traffic != patient {
 		return false
 	}
-	conn := l.client.links.current(node, l.client.AuthToken())
+	conn := l.client.ways.at(node).shared.currentLink(l.client.AuthToken())
 	return conn != nil && !conn.isSilent()
 }

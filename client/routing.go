@@ -16,7 +16,13 @@ import (
 type routing struct {
 	only   string // if it is not empty, all tries go to the addresses of this URL
 	prefer preference
+
+	// These say which connection to open to an unlisted leader.
+	traffic traffic
+	renewal bool
 }
+
+var urgentRenewals = routing{traffic: urgent, renewal: true}
 
 type preference int
 
@@ -27,7 +33,7 @@ const (
 )
 
 func (op *Call) routing() routing {
-	r := routing{only: op.Endpoint}
+	r := routing{only: op.Endpoint, traffic: op.traffic}
 	switch {
 	case op.traffic.follows():
 		r.prefer = sameNode

@@ -44,8 +44,7 @@ func newTransport(files TLSFiles, dial dialFunc) (http.RoundTripper, error) {
 // fileTransport uses a new http.Transport when the files have changed. So later requests never use
 // a connection that was made with an old certificate.
 type fileTransport struct {
-	files    certs.Files
-	reserved reservedTransports
+	files certs.Files
 
 	mu      sync.Mutex // guards the fields below
 	read    time.Time  // when the files were last read
@@ -55,13 +54,13 @@ type fileTransport struct {
 
 // RoundTrip implements http.RoundTripper.
 func (t *fileTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	return t.reserved.choose(r.Context(), t.latest(), target{}).RoundTrip(r)
+	pool, _ := r.Context().Value(poolKey{}).(*httpPool)
+	return pool.transportLike(t.latest()).RoundTrip(r)
 }
 
 // CloseIdleConnections is called by http.Client.
 func (t *fileTransport) CloseIdleConnections() {
 	t.latest().CloseIdleConnections()
-	t.reserved.closeIdleConnections()
 }
 
 func (t *fileTransport) latest() *http.Transport {
@@ -125,9 +124,11 @@ func newHTTPTransport(content *certs.Content) *http.Transport {
 		TLSHandshakeTimeout: idleTimeout, // a handshake outlasts its request, and then serves the next one
 		// Keep-alive probes notice within 4 s that a node has vanished. That is soon enough to ask
 		// another one before an acquire loses its place in the queue: see fsm.AbsenceMs.
-		DialContext: (&net.Dialer{
+		DialContext: resolving((&net.Dialer{
 			Timeout:         3 * time.Second,
 			KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 3},
-		}).DialContext,
+		}).DialContext),
+		// A way can't replace the connections of a transport that the program has wrapped.
+		HTTP2: &http.HTTP2Config{SendPingTimeout: idleTimeout / 2, PingTimeout: idleTimeout / 2},
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
-	"sync/atomic"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -23,6 +22,9 @@ import (
 // maxAnswer is the largest answer in bytes that the client reads. The server sends at most 4 MiB of
 // values on a page, so more than this cannot be a fencekv answer.
 const maxAnswer = 64 << 20
+
+// maxErrorPage is how much the client reads of a proxy's own response. Reading all of it keeps the connection open.
+const maxErrorPage = 4 << 10
 
 // minContact is the least time that a target gets to show that it works.
 const minContact = 250 * time.Millisecond
@@ -53,15 +55,20 @@ func (c *Client) try(ctx context.Context, op *Call, endpoint target) (*Answer, e
 		}
 	}
 	a, err := c.tryNow(ctx, op, endpoint)
-	if op.traffic.follows() && a == nil && isNodesFault(err) && !errors.Is(err, errLoginToken) {
+	if op.traffic.follows() && a == nil && isNodesFault(ctx, err) && !errors.Is(err, errLoginToken) {
 		c.backoff.noteSilence(endpoint, err)
 	}
 	return a, err
 }
 
 // isNodesFault reports whether a try has failed, and not because of this process.
-func isNodesFault(err error) bool {
-	return err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, errPaused) && !errors.Is(err, errSlow)
+func isNodesFault(ctx context.Context, err error) bool {
+	if err == nil || errors.Is(err, context.Canceled) {
+		return false
+	}
+	// net/http returns the cause of a cancellation instead.
+	canceled := errors.Is(ctx.Err(), context.Canceled) && !errors.Is(err, errSilent)
+	return !canceled && !errors.Is(err, errPaused) && !errors.Is(err, errSlow)
 }
 
 // tryNow is try without the backoff.
@@ -79,14 +86,14 @@ func (c *Client) tryNow(ctx context.Context, op *Call, endpoint target) (*Answer
 	if !sent.Before(deadline) {
 		return nil, &tryError{err: context.DeadlineExceeded}
 	}
-	links := c.links
+	w := c.ways.at(endpoint).shared
 	if op.isRenewal() && !op.traffic.follows() {
-		links = c.renewalLinks(endpoint, token)
+		w = c.renewalWay(endpoint, token)
 		if op.compact == nil || !c.awaitsReservedHTTP(endpoint) { // only a Lease has a connection opened for it
 			ctx = withReserved(ctx)
 		}
 	}
-	call, err := links.send(ctx, op, endpoint, token, sent, deadline)
+	call, err := c.sendOverLink(ctx, w, op, token, sent, deadline)
 	return c.finishTry(ctx, op, endpoint, token, sent, deadline, call, err)
 }
 
@@ -134,34 +141,24 @@ func (c *Client) probe(ctx context.Context, op *Call, endpoint target, token str
 
 // finishTry continues a try with what the link has returned.
 func (c *Client) finishTry(ctx context.Context, op *Call, endpoint target, token string, sent, deadline time.Time, call *linkCall, err error) (*Answer, error) {
-	overHTTP := errors.Is(err, errUseHTTP)
 	a, err := c.receive(ctx, op, endpoint, token, sent, deadline, call, err)
-	if !isNodesFault(err) {
+	if !isNodesFault(ctx, err) {
 		return a, err
+	}
+	if call != nil && op.traffic == ordinary && call.conn.lostCall.Load() { // other traffic waits until a new link works
+		call.conn.way.dropLink(call.conn) // the next try must not vanish in the same connection
 	}
 	if _, unanswered := errors.AsType[*tryError](err); unanswered && a == nil || c.isLastingFault(a, err) {
 		c.endpoints.markFaulty(endpoint)
-		if overHTTP && c.keepsConnections(op, err) {
-			return a, err
+		ways := c.ways.at(endpoint)
+		if c.dialer != nil && hasName(endpoint.url) {
+			ways.shared.noteFault(err)
 		}
-		c.dialer.resolveAgain(endpoint)
 		if op.isRenewal() && (wasReceived(err) || c.isLastingFault(a, err)) { // after a failed dial, there may be no other
-			c.reservedHTTP.reconnect(endpoint)
+			ways.reserved.noteFault(err)
 		}
 	}
 	return a, err
-}
-
-// keepsConnections reports whether the HTTP connections to a target stay after a try has failed there with err. To
-// close them also ends the handshakes that later calls could use.
-func (c *Client) keepsConnections(op *Call, err error) bool {
-	switch {
-	case !errors.Is(err, context.DeadlineExceeded):
-		return false
-	case !wasReceived(err):
-		return true
-	}
-	return op.traffic != ordinary && !c.budget.spend()
 }
 
 // receive reads the answer from the link, or gets it over plain HTTP.
@@ -248,7 +245,7 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 		return c.receive(ctx, op, endpoint, token, sent, deadline, nil, errUseHTTP)
 	}
 	if call != nil && isCutOff(err) && time.Since(call.conn.opened) >= minLinkAge && (op.traffic == ordinary || len(c.endpoints.all()) == 1) {
-		call.conn.replace() // a load balancer can choose another node only for a new link
+		call.conn.way.dropLink(call.conn) // a load balancer can choose another node only for a new link
 	}
 	return a, err
 }
@@ -256,9 +253,9 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 // checkSender returns an error unless response comes from a node of the client's store.
 func (c *Client) checkSender(op *Call, endpoint target, response *http.Response) error {
 	status := response.StatusCode
-	if response.Header.Get(wire.HeaderNode) == "" { // a proxy or another server answered
+	if !isFromNode(response) { // a proxy or another server answered
 		err := envproxy.ExplainResponse(response, fmt.Errorf("got %s from a server that is not a fencekv node", response.Status))
-		if text, _ := io.ReadAll(io.LimitReader(response.Body, 100)); bytes.Contains(text, []byte("HTTP request to an HTTPS server")) {
+		if text, _ := io.ReadAll(io.LimitReader(response.Body, maxErrorPage)); bytes.Contains(text, []byte("HTTP request to an HTTPS server")) {
 			err = errors.New("the server speaks only HTTPS\nUse an https:// address")
 		}
 		passing := status >= 500 || status == http.StatusRequestTimeout || status == http.StatusTooManyRequests
@@ -286,47 +283,33 @@ func isCutOff(err error) bool {
 
 // sendHTTP sends op as a plain HTTP request.
 func (c *Client) sendHTTP(ctx context.Context, op *Call, endpoint target, token string) (*http.Response, error) {
-	// A request was certainly not sent if the transport asked for a connection and got none. If the
-	// transport does not report its connections, assume that the request was sent.
-	var wanted, connected atomic.Bool
 	var route envproxy.Route
-	short, endDial := c.plain.limits(op), func() {}
-	if short {
-		endDial = c.dials.begin(ctx, endpoint)
+	if c.plain.limits(op) {
+		endDial := c.dials.begin(ctx, endpoint)
 		defer endDial()
 		if err := ctx.Err(); err != nil {
 			return nil, &tryError{err: blamePause(ctx, err)}
 		}
+		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
+			endDial()
+			coalesceHTTP2(got.Conn)
+		}})
 	}
-	ctx = httptrace.WithClientTrace(route.Track(ctx), &httptrace.ClientTrace{
-		GetConn: func(string) { wanted.Store(true) },
-		GotConn: func(got httptrace.GotConnInfo) {
-			connected.Store(true)
-			if short {
-				endDial()
-				coalesceHTTP2(got.Conn)
-			}
-		},
-	})
-	request, err := c.request(ctx, op, endpoint.url, token)
+	request, err := c.request(route.Track(ctx), op, endpoint.url, token)
 	if err != nil {
 		return nil, err
 	}
-	sender := *c.http
-	sender.Transport = c.reservedHTTP.choose(ctx, c.sharedTransport(endpoint), endpoint)
-	var response *http.Response
-	if op.traffic == urgent {
-		response, err = c.urgentHTTP.send(&sender, request, endpoint, &connected)
-	} else {
-		response, err = sender.Do(request)
-	}
-	if errors.Is(err, errSlow) {
-		return nil, &tryError{err: err}
-	}
+	r, err := c.httpWay(ctx, endpoint).beginRequest(ctx, op.traffic)
 	if err != nil {
-		return nil, connectionError(blamePause(ctx, err), &route, connected.Load() || !wanted.Load())
+		request.Body.Close()
+		return nil, &tryError{err: blamePause(ctx, err)}
 	}
-	c.reservedHTTP.noteResponse(ctx, endpoint)
+	sender := *c.http
+	sender.Transport = c.sharedTransport(endpoint)
+	response, sent, err := r.send(sender, request)
+	if err != nil {
+		return nil, connectionError(blamePause(ctx, err), &route, sent)
+	}
 	_, unwrapped := sender.Transport.(*http.Transport) // a wrapper may do anything before it connects
 	c.dials.noteProtocol(endpoint, unwrapped && response.ProtoMajor == 2)
 	return response, nil

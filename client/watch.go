@@ -128,7 +128,7 @@ func (w *watch) readStream(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	// A node begins its answer at once.
-	silence := newSilenceTimer(min(w.client.cfg.tryTimeout()+upgradeTimeout, maxSilence), func() { cancel(errSilent) })
+	silence := newSilenceTimer(min(w.client.cfg.openTimeout(), maxSilence), func() { cancel(errSilent) })
 	defer silence.Stop()
 	op := &Call{
 		Method: http.MethodGet, Path: wire.RouteWatch, Wait: 24 * time.Hour, store: w.store, traffic: trafficOf(ctx),

@@ -14,7 +14,7 @@ import (
 )
 
 // TestLeaderOutOfReach: a client can't reach the address of the leader that the followers name in
-// their answers. Only its first write may be slow, not all of them.
+// their answers. No write may wait for it.
 func TestLeaderOutOfReach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := bubble.Start(t, 3)
@@ -34,7 +34,7 @@ func TestLeaderOutOfReach(t *testing.T) {
 						slow++
 					}
 				}
-				if slow != 1 {
+				if slow > 0 {
 					t.Errorf("client %d: %d of 6 writes were slow", i, slow)
 				}
 			})

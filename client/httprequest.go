@@ -1,0 +1,181 @@
+package client
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"time"
+)
+
+// httpRequest is one try over plain HTTP. It tells its way what happens to it.
+type httpRequest struct {
+	way       *way
+	pool      *httpPool
+	traffic   traffic
+	began     time.Time
+	paid      *payment
+	responses uint64 // of the pool, when it began
+
+	// Guarded by ways.mu.
+	phase requestPhase
+}
+
+type requestPhase int
+
+const (
+	requestUntraced    requestPhase = iota // the transport has reported nothing, so it may have been sent
+	requestDialing                         // it has reached no server
+	requestHandshaking                     // it has, but is not sent
+	requestSent                            // it has a connection
+	requestEnded
+)
+
+// send is sender.Do. If that fails, it reports whether the request may have been sent.
+func (r *httpRequest) send(sender http.Client, request *http.Request) (response *http.Response, sent bool, err error) {
+	caller := request.Context()
+	sender.Transport = r.pool.transportLike(sender.Transport)
+	request = request.WithContext(httptrace.WithClientTrace(context.WithValue(caller, poolKey{}, r.pool), r.trace()))
+	if r.traffic == urgent {
+		return r.sendUrgent(&sender, request)
+	}
+	response, err = sender.Do(request)
+	return response, r.end(response, hasTimedOut(caller)), err
+}
+
+// sendUrgent leaves a request over HTTP/1.1 under way if the caller's time runs out, because to cancel it would
+// close its connection. Its response then ends the silence, and frees the connection for the next one.
+func (r *httpRequest) sendUrgent(sender *http.Client, request *http.Request) (response *http.Response, sent bool, err error) {
+	caller := request.Context()
+	ctx, cancel := context.WithCancel(context.WithoutCancel(caller))
+	ended := make(chan responseOrError, 1)
+	go func() {
+		response, err := sender.Do(request.WithContext(ctx))
+		ended <- responseOrError{response, err}
+	}()
+	select {
+	case result := <-ended:
+		context.AfterFunc(caller, cancel) // the caller reads the body
+		return result.response, r.end(result.response, false), result.err
+	case <-caller.Done():
+	}
+	timedOut := hasTimedOut(caller)
+	finish := func() (sent bool) {
+		result := <-ended
+		result.discard()
+		return r.end(result.response, timedOut)
+	}
+	if !errors.Is(caller.Err(), context.DeadlineExceeded) || !r.linger(cancel) {
+		cancel()
+		return nil, finish(), caller.Err() // only at its end is it certain whether the request was sent
+	}
+	go func() {
+		defer cancel()
+		defer time.AfterFunc(maxLinger, cancel).Stop()
+		finish()
+	}()
+	return nil, true, caller.Err()
+}
+
+// linger hands the request to its pool, if it holds a connection that is worth keeping.
+func (r *httpRequest) linger(cancel context.CancelFunc) bool {
+	r.way.all.mu.Lock()
+	defer r.way.all.mu.Unlock()
+	if r.phase != requestSent || r.pool.multiplexed || r.pool.retired {
+		return false
+	}
+	r.pool.lingering[r] = cancel
+	return true
+}
+
+// end tells the way about the response, which may be nil. It reports whether the request may have been sent.
+func (r *httpRequest) end(response *http.Response, timedOut bool) (sent bool) {
+	w := r.way
+	w.all.mu.Lock()
+	defer w.all.mu.Unlock()
+	delete(r.pool.lingering, r)
+	if r.traffic == urgent && r.phase == requestSent {
+		w.urgent.end(isFromNode(response))
+	}
+	if response != nil {
+		w.noteResponse(r, response)
+	} else {
+		w.noteNoResponse(r, timedOut)
+	}
+	if r.paid != nil {
+		r.pool.sharedUntil = time.Time{}
+		w.notify()
+	}
+	sent = r.phase == requestUntraced || r.phase == requestSent
+	r.phase = requestEnded
+	return sent
+}
+
+func (r *httpRequest) trace() *httptrace.ClientTrace {
+	mu, open := &r.way.all.mu, r.way.urgent
+	return &httptrace.ClientTrace{
+		GetConn: func(string) {
+			mu.Lock()
+			defer mu.Unlock()
+			r.phase = max(r.phase, requestDialing)
+		},
+		TLSHandshakeStart: func() {
+			mu.Lock()
+			defer mu.Unlock()
+			r.phase = max(r.phase, requestHandshaking)
+			if r.traffic == urgent {
+				open.begin()
+			}
+		},
+		TLSHandshakeDone: func(_ tls.ConnectionState, err error) {
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil && r.phase == requestEnded {
+				r.pool.hasSpare = true
+			}
+			if r.traffic == urgent {
+				open.end(false)
+			}
+		},
+		GotConn: func(got httptrace.GotConnInfo) {
+			multiplexed := speaksHTTP2(got.Conn)
+			mu.Lock()
+			defer mu.Unlock()
+			if r.traffic == urgent && r.phase < requestSent {
+				open.begin()
+			}
+			r.phase = max(r.phase, requestSent)
+			r.pool.multiplexed = multiplexed
+		},
+	}
+}
+
+// hasTimedOut reports whether ctx has ended for lack of a response, and not during a pause of this process.
+func hasTimedOut(ctx context.Context) bool {
+	err := blamePause(ctx, ctx.Err())
+	if err == nil || errors.Is(err, errPaused) {
+		return false
+	}
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(context.Cause(ctx), errSilent)
+}
+
+type responseOrError struct {
+	response *http.Response
+	err      error
+}
+
+// discard reads the response, if there is one, so that its connection can be used again.
+func (r responseOrError) discard() {
+	if r.err == nil {
+		_, _ = io.CopyN(io.Discard, r.response.Body, 1<<20) // only the connection matters
+		r.response.Body.Close()
+	}
+}
+
+func speaksHTTP2(conn net.Conn) bool {
+	secure, ok := conn.(*tls.Conn)
+	return ok && secure.ConnectionState().NegotiatedProtocol == "h2"
+}

@@ -1,0 +1,173 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// This file has the rules by which a way opens, keeps and retires HTTP connections. net/http lets nobody choose a
+// connection, so the way replaces a whole pool. That also rids it of the idle siblings of a dead connection.
+
+// openRequests counts the urgent requests and their handshakes that have reached a target, over either way.
+type openRequests struct {
+	count int
+	since time.Time // when the first one after a node's last response began; zero if there is none
+}
+
+func (o *openRequests) begin() {
+	o.count++
+	if o.since.IsZero() {
+		o.since = time.Now()
+	}
+}
+
+func (o *openRequests) end(served bool) {
+	o.count--
+	if served || o.count == 0 {
+		o.since = time.Time{}
+	}
+}
+
+func (o *openRequests) areOverdue() bool {
+	return !o.since.IsZero() && time.Since(o.since) >= slowAfter
+}
+
+// beginRequest chooses the pool for a request. It returns errSlow if the budget holds the request back.
+func (w *way) beginRequest(ctx context.Context, t traffic) (*httpRequest, error) {
+	w.all.mu.Lock()
+	defer w.all.mu.Unlock()
+	for w.httpState(t) == wayReplacing && time.Now().Before(w.nextPool.sharedUntil) {
+		_ = w.wait(ctx, w.nextPool.sharedUntil) // after that, this request may try a connection too
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+	}
+	r := &httpRequest{way: w, pool: w.pool, traffic: t, began: time.Now()}
+	if state := w.httpState(t); state == waySilent || state == wayReplacing {
+		if r.pool, r.paid = w.choosePool(t); r.pool == nil {
+			return nil, errSlow
+		}
+	}
+	r.pool.usedAt, r.pool.hasSpare = r.began, false
+	r.responses = r.pool.responses
+	return r, nil
+}
+
+// noteFault closes the idle connections after a try has failed with err, so that the next one looks its name up
+// and may reach another server. They stay if the target is only slow, because that is a matter for the budget. To
+// close them would also end the handshakes that later calls could use.
+func (w *way) noteFault(err error) {
+	w.all.mu.Lock()
+	pool, slow := w.pool, w.urgent.areOverdue()
+	w.all.mu.Unlock()
+	if !slow && !errors.Is(err, context.DeadlineExceeded) {
+		pool.closeIdle()
+	}
+}
+
+// hasHTTPConnection reports whether a request can expect an open connection.
+func (w *way) hasHTTPConnection() bool {
+	w.all.mu.Lock()
+	defer w.all.mu.Unlock()
+	return w.pool.isOpen()
+}
+
+// isCold reports whether no HTTP connection was ever opened, or it will soon close because it is idle.
+func (w *way) isCold() bool {
+	w.all.mu.Lock()
+	defer w.all.mu.Unlock()
+	usedLately := func(p *httpPool) bool { return p != nil && time.Since(p.usedAt) <= idleTimeout/2 }
+	return !usedLately(w.pool) && !usedLately(w.nextPool)
+}
+
+// The callers of the methods below hold all.mu.
+
+// httpState returns the state for a kind of traffic. Only urgent requests don't wait for a timeout as the sign of
+// silence. It never returns wayClosed or wayOpening, because a pool that works dials by itself.
+func (w *way) httpState(t traffic) wayState {
+	overdue := t == urgent && w.urgent.areOverdue()
+	switch {
+	case !overdue && !w.pool.lostCall:
+		return wayWorking
+	case w.nextPool != nil:
+		return wayReplacing
+	}
+	return waySilent
+}
+
+// choosePool returns the pool for a request while the way is silent, or nil if the request must not be sent.
+func (w *way) choosePool(t traffic) (*httpPool, *payment) {
+	for _, p := range []*httpPool{w.nextPool, w.pool} {
+		if p != nil && p.hasSpare {
+			return p, nil
+		}
+	}
+	leave := 0
+	if t == ordinary {
+		leave = budgetSize / 2 // for locks
+	}
+	if paid := w.spend(t, leave); paid != nil {
+		if w.nextPool == nil || w.nextPool.multiplexed { // over HTTP/2, it would use the same connection again
+			w.dropNextPool()
+			w.nextPool = newHTTPPool()
+		}
+		w.nextPool.sharedUntil = time.Now().Add(minSilence)
+		return w.nextPool, paid
+	}
+	if t == urgent && w.urgent.areOverdue() && !w.pool.multiplexed { // it would need a new connection
+		return nil, nil
+	}
+	return w.pool, nil
+}
+
+// noteResponse notes that the response to r has begun. The first pool in which a node responds is kept.
+func (w *way) noteResponse(r *httpRequest, response *http.Response) {
+	p := r.pool
+	p.responses++
+	p.answeredAt, p.lostCall = time.Now(), false
+	if !isFromNode(response) {
+		p.hasSpare = !response.Close
+		return
+	}
+	if p.answeredAt.Sub(r.began) < slowAfter {
+		r.paid.refund()
+	}
+	if p == w.nextPool {
+		w.pool, w.nextPool = p, w.pool
+	}
+	if p == w.pool {
+		w.dropNextPool()
+	}
+}
+
+// noteNoResponse notes that the caller of r has got no response.
+func (w *way) noteNoResponse(r *httpRequest, timedOut bool) {
+	if r.phase == requestDialing { // it has reached no server
+		r.paid.refund()
+		if r.pool == w.nextPool { // the old connections may be all that the client can get
+			w.pool.lostCall = false
+		}
+	}
+	unheard := r.pool.responses == r.responses && time.Since(r.began) >= minSilence
+	if timedOut && unheard && r.phase == requestSent {
+		r.pool.lostCall = true
+	}
+}
+
+// dropNextPool retires w.nextPool, if there is one. Calls that are under way there keep their time, because a
+// disk or a line may only be slow.
+func (w *way) dropNextPool() {
+	if p := w.nextPool; p != nil {
+		w.nextPool, p.retired = nil, true
+		p.endLingering()
+		go p.closeIdle()
+		time.AfterFunc(w.all.client.cfg.tryTimeout()+slowAfter, p.closeIdle) // for HTTP/2, once those calls have ended
+		w.notify()
+	}
+}
+
+func isFromNode(r *http.Response) bool { return r != nil && r.Header.Get(wire.HeaderNode) != "" }

@@ -1,0 +1,293 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+)
+
+// This file has the rules by which a way opens, keeps and retires links.
+
+// connect returns the link for a call, or errUseHTTP. Calls that need a new one at the same time share it.
+func (w *way) connect(ctx context.Context, token string, t traffic, deadline time.Time) (*linkConn, error) {
+	identity := w.identity(token)
+	w.all.mu.Lock()
+	defer w.all.mu.Unlock()
+	if !w.link.serves(identity) {
+		if err := ctx.Err(); err != nil {
+			return nil, &tryError{err: blamePause(ctx, err)}
+		}
+		if !w.openLink(identity, t) {
+			return nil, &tryError{err: errSlow}
+		}
+		return w.awaitLink(ctx, w.link, t, deadline)
+	}
+	if t != ordinary && w.link.conn.lostCall.Load() {
+		old := w.link
+		w.replaceLink(ctx, t, deadline)
+		if !w.link.serves(identity) {
+			return old.conn, nil
+		}
+	}
+	return w.link.conn, nil
+}
+
+// currentLink returns the link. It is nil if connect would have to open one, or if it leads to another store.
+func (w *way) currentLink(token string) *linkConn {
+	c := w.all.client
+	if c.cfg.PlainHTTP {
+		return nil
+	}
+	identity, store := w.identity(token), c.endpoints.ownStore()
+	w.all.mu.Lock()
+	defer w.all.mu.Unlock()
+	if w.link.serves(identity) && !differentStores(store, w.link.conn.store) {
+		return w.link.conn
+	}
+	return nil
+}
+
+// prepareLink begins to open a link that no call needs yet, unless calls wait for another one.
+func (w *way) prepareLink(token string) {
+	identity := w.identity(token)
+	w.all.mu.Lock()
+	defer w.all.mu.Unlock()
+	if !w.all.isOpeningLink() {
+		w.openLink(identity, urgent)
+	}
+}
+
+// usesHTTP reports whether calls go over plain HTTP, even if a link could carry them.
+func (w *way) usesHTTP() bool {
+	w.all.mu.Lock()
+	defer w.all.mu.Unlock()
+	return w.overHTTP || w.all.client.cfg.PlainHTTP
+}
+
+// replaceIfSilent opens another link if the current one is silent, and waits for it.
+func (w *way) replaceIfSilent(ctx context.Context, t traffic) {
+	w.all.mu.Lock()
+	defer w.all.mu.Unlock()
+	w.replaceLink(ctx, t, time.Now().Add(w.all.client.cfg.openTimeout()))
+}
+
+// dropLink retires a link that is of no use at the moment, so that the next call opens another. If it was slow to
+// open, its node is short of time for handshakes. It then stays unless the budget has a connection.
+func (w *way) dropLink(conn *linkConn) {
+	w.all.mu.Lock()
+	defer w.all.mu.Unlock()
+	if !w.link.isOpen() || w.link.conn != conn {
+		return
+	}
+	quick := conn.opened.Sub(w.link.began) < slowAfter
+	if quick || w.spend(ordinary, 0) != nil {
+		conn.retire()
+	}
+}
+
+func (w *way) identity(token string) linkIdentity {
+	c := w.all.client
+	return linkIdentity{token, c.dialer.transport(currentTransport(c.cfg.Transport), w.target)}
+}
+
+// linkIdentity is the credential and the certificates of a link. If either changes, calls need a new one.
+type linkIdentity struct {
+	token     string
+	transport *http.Transport
+}
+
+// The callers of the methods below hold all.mu.
+
+func (w *way) linkState() wayState {
+	switch u := w.link; {
+	case u == nil:
+		return wayClosed
+	case u.phase != upgradeEnded:
+		return wayOpening
+	case u.conn == nil:
+		return wayClosed
+	case u.conn.retired.Load():
+		return wayRetired
+	case !u.conn.isSilent():
+		return wayWorking
+	case w.nextLink != nil:
+		return wayReplacing
+	}
+	return waySilent
+}
+
+// openLink begins an attempt, unless w.link still stands. It returns false if that needs the budget, and this is
+// used up.
+func (w *way) openLink(identity linkIdentity, t traffic) bool {
+	state, old := w.linkState(), w.link
+	if old != nil && old.identity != identity {
+		state = wayRetired
+	}
+	switch state {
+	case wayWorking, waySilent, wayReplacing:
+		return true
+	case wayOpening:
+		w.restartIfSlow(t)
+		return true
+	case wayClosed:
+		if old != nil && !time.Now().After(old.retryAt) {
+			return true
+		}
+	}
+	var paid *payment
+	if !w.overHTTP && w.isAdditional(t) {
+		if paid = w.spend(t, 0); paid == nil {
+			return false
+		}
+	}
+	old.retire()
+	w.link = w.startUpgrade(identity, w.all.client.cfg.openTimeout(), paid, func(u *upgrade) {
+		if time.Since(u.began) < slowAfter {
+			paid.refund()
+		}
+	})
+	return true
+}
+
+// isAdditional reports whether a new link is more than that traffic gets for free. Urgent calls open one at a
+// time, and following needs only one at all.
+func (w *way) isAdditional(t traffic) bool {
+	if t.follows() {
+		for other, pair := range w.all.to {
+			if other != w.target && pair.shared.link.isOpen() {
+				return true
+			}
+		}
+	}
+	return t != ordinary && w.all.isOpeningLink()
+}
+
+// isOpeningLink reports whether calls wait for a link to any target.
+func (all *ways) isOpeningLink() bool {
+	for w := range all.each {
+		awaited := !w.overHTTP && w.linkState() == wayOpening
+		if awaited || w.nextLink != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// restartIfSlow replaces an attempt for which calls have waited so long that another one may do better.
+func (w *way) restartIfSlow(t traffic) {
+	old := w.link
+	if w.overHTTP || time.Since(old.began) <= old.timeout {
+		return
+	}
+	paid := w.spendOnReplacement(t)
+	if paid == nil {
+		return
+	}
+	old.retire()
+	// With the same time, a node that is only slow would never finish.
+	timeout := min(2*old.timeout, w.all.client.cfg.openTimeout()+maxLinger)
+	w.link = w.startUpgrade(old.identity, timeout, paid, func(u *upgrade) { w.refundIfServed(u, paid) })
+}
+
+// awaitLink returns the result of u. If that is late, one call pays for all to use plain HTTP.
+func (w *way) awaitLink(ctx context.Context, u *upgrade, t traffic, deadline time.Time) (*linkConn, error) {
+	for u.phase != upgradeEnded {
+		if u.phase == upgradeLate && !w.overHTTP && w.spend(t, 0) != nil {
+			w.overHTTP = true
+			w.notify()
+		}
+		if w.overHTTP {
+			return nil, errUseHTTP
+		}
+		if err := w.wait(ctx, deadline); err != nil {
+			return nil, &tryError{err: u.route.Explain(err)}
+		}
+	}
+	return u.conn, u.err
+}
+
+// replaceLink opens another link if the current one is silent, and waits for it. The connection may be lost, or a
+// load balancer may have led it to a frozen node. The old link stays in use until the new one works, because the
+// line may only be slow.
+func (w *way) replaceLink(ctx context.Context, t traffic, deadline time.Time) {
+	if state := w.linkState(); state != waySilent && state != wayReplacing {
+		return
+	}
+	old := w.link
+	if time.Since(old.replacingSince) >= minSilence { // otherwise the callers share an attempt
+		if paid := w.spendOnReplacement(t); paid != nil {
+			old.replacingSince = time.Now()
+			w.startReplacement(old, paid)
+		}
+	}
+	for next := w.nextLink; next != nil && next.phase != upgradeEnded && w.link == old; {
+		if w.wait(ctx, deadline) != nil {
+			return
+		}
+	}
+}
+
+func (w *way) startReplacement(old *upgrade, paid *payment) {
+	next := w.startUpgrade(old.identity, w.all.client.cfg.openTimeout(), paid, func(u *upgrade) {
+		if u.conn != nil && w.link == old {
+			old.retire()
+			w.link = u
+		}
+		w.refundIfServed(u, paid)
+	})
+	w.nextLink = next
+	go next.cancelUnless(old.conn.isSilent)
+}
+
+// spendOnReplacement leaves the budget's last connection for other targets, if there are any.
+func (w *way) spendOnReplacement(t traffic) *payment {
+	return w.spend(t, min(len(w.all.client.endpoints.all())-1, 1))
+}
+
+// refundIfServed refunds a replacement on which a node responds to a call quickly. The Upgrade is too little
+// proof, because a node that can serve no call may still accept links.
+func (w *way) refundIfServed(u *upgrade, paid *payment) {
+	left := slowAfter - time.Since(u.began)
+	if u.conn == nil || left <= 0 {
+		return
+	}
+	time.AfterFunc(left, func() {
+		w.all.mu.Lock()
+		defer w.all.mu.Unlock()
+		if u.conn.hasResponded() {
+			paid.refund()
+		}
+	})
+}
+
+// startUpgrade begins an attempt that depends on no caller's context. At its end, onEnd runs under all.mu. The new
+// link is retired unless the attempt is w.link after that.
+func (w *way) startUpgrade(identity linkIdentity, timeout time.Duration, paid *payment, onEnd func(*upgrade)) *upgrade {
+	u := &upgrade{way: w, identity: identity, began: time.Now(), timeout: timeout}
+	u.ctx, u.cancel = context.WithTimeout(context.Background(), timeout+maxLinger)
+	go func() {
+		defer u.cancel()
+		result := u.run()
+		w.all.mu.Lock()
+		defer w.all.mu.Unlock()
+		dropped := result.conn == nil && u.ctx.Err() == nil && time.Since(u.began) >= slowAfter
+		if u.phase == upgradeDialing { // it has reached no server
+			paid.refund()
+		} else if dropped && !w.overHTTP {
+			w.all.client.backoff.noteOverload()
+		}
+		u.phase, u.upgradeResult = upgradeEnded, result
+		onEnd(u)
+		if w.nextLink == u {
+			w.nextLink = nil
+		}
+		if w.link == u {
+			w.overHTTP = errors.Is(u.err, errUseHTTP)
+		} else {
+			u.retire()
+		}
+		w.notify()
+	}()
+	return u
+}
