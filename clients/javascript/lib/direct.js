@@ -22,10 +22,14 @@ export class DirectHttp {
   #read; // a Stopwatch, started when the files were last read
   #agents = {}; // by protocol and lane
   #dialer = new Dialer();
+  #lookups; // only in Node.js
+  /** @type {WeakMap<object, number>} */
+  #heardAt = new WeakMap(); // when each socket had its last response
   #fullUntil = {}; // by lane, so that hundreds of waiting requests don't all count files
   waiters = new FileWaiters();
 
-  constructor(files) {
+  constructor(files, lookups) {
+    this.#lookups = lookups;
     this.#files = present(files);
   }
 
@@ -49,7 +53,8 @@ export class DirectHttp {
     exchange.reached = false;
     if (!runtime) await loadRuntime();
     const http = url.protocol === "https:" ? runtime.https : runtime.http;
-    const options = this.#optionsFor(url, address, { method, headers });
+    const resolving = this.#lookups && { lookup: this.#lookups.optionFor(url, address), address };
+    const options = { ...this.#optionsFor(url, undefined, { method, headers }), ...resolving };
     const agents = (this.#agents[url.protocol] ??= newAgents(http, this.#dialer));
     const choose = () => this.#choose(agents, lane, options, exchange.traffic?.patient);
     let agent;
@@ -63,10 +68,15 @@ export class DirectHttp {
     exchange.unsent = false;
     exchange.reached = true;
     const response = await new Promise((resolve, reject) => {
-      const request = http.request({ ...options, agent, exchange }, resolve).on("error", reject);
+      const begin = (agent) => http.request({ ...options, agent, exchange }, resolve);
+      const request = this.#skipsIdle(agent, options, lane, exchange)
+        ? withoutIdle(agents[lane], options, begin)
+        : begin(agent);
+      request.on("error", reject);
       onAbort(signal, () => request.res?.complete || request.destroy());
       request.end(body === undefined ? undefined : encode(body));
     });
+    if (response.socket) this.#heardAt.set(response.socket, performance.now());
     runtime.files.keepSpares();
     // After a pause, Node.js sees the response before it has noted the end of its own write. Until
     // then it keeps the connection, and the next renewal would lose steps to a new handshake.
@@ -76,6 +86,24 @@ export class DirectHttp {
     const { statusCode: status } = response;
     const head = { status, ok: status >= 200 && status < 300 };
     return { ...head, headers: new Headers(response.headers), body: { getReader: () => reader } };
+  }
+
+  /**
+   * Asks the exchange whether it replaces the idle connection that an agent would give it.
+   * @param {any} agent @param {any} options @param {string} lane @param {any} exchange
+   */
+  #skipsIdle(agent, options, lane, exchange) {
+    const heardAt = (/** @type {any} */ socket) => this.#heardAt.get(socket) ?? Infinity;
+    const next = idleSockets(agent, options).pop();
+    if (!next || !exchange.skipsIdle?.(heardAt(next))) return false;
+    if (!runtime.files.hasRoom(lane, 1)) next.destroy();
+    exchange.closeIdle = (/** @type {number} */ heardUntil) => {
+      const agents = Object.values(this.#agents[options.protocol]);
+      for (const socket of agents.flatMap((each) => idleSockets(each, options))) {
+        if (heardAt(socket) <= heardUntil) socket.destroy();
+      }
+    };
+    return true;
   }
 
   #optionsFor(url, address, { method, headers }) {
@@ -97,8 +125,7 @@ export class DirectHttp {
   // borrows from other lanes, because a busy event loop takes long to connect. Patient calls and
   // polls share their connections while files are to spare, so that a follower needs only two.
   #choose(agents, lane, options, patient) {
-    const hasIdle = (agent) =>
-      agent.freeSockets[agent.getName(options)]?.some((socket) => !socket.destroyed);
+    const hasIdle = (agent) => idleSockets(agent, options).length > 0;
     const ready = (lane === "renewal" ? Object.values(agents) : [agents[lane]]).find(hasIdle);
     if (ready) return ready;
     if (performance.now() < this.#fullUntil[lane]) return undefined;
@@ -141,10 +168,32 @@ async function loadRuntime() {
   runtime ??= { fs, http, https, net, tls, threads, timers, files: new Files(fs, os.devNull) };
 }
 
+/** An agent uses the last one first. @param {any} agent @param {object} options */
+function idleSockets(agent, options) {
+  return agent.freeSockets[agent.getName(options)]?.filter((socket) => !socket.destroyed) ?? [];
+}
+
+/**
+ * Begins a request on a new connection, which the agent then keeps. node:http has no such option.
+ * @param {any} agent @param {object} options @param {(agent: any) => any} begin
+ */
+function withoutIdle(agent, options, begin) {
+  const name = agent.getName(options);
+  const idle = agent.freeSockets[name];
+  delete agent.freeSockets[name];
+  try {
+    return begin(agent);
+  } finally {
+    if (idle) agent.freeSockets[name] = idle;
+  }
+}
+
 function newAgents(http, dialer) {
   return Object.fromEntries(["renewal", "call", "wait"].map((lane) => {
     const agent = new http.Agent({ keepAlive: true, timeout: 60_000 });
     const connect = agent.createConnection.bind(agent);
+    const nameOf = agent.getName.bind(agent);
+    agent.getName = (options) => `${options?.address ?? ""} ${nameOf(options)}`;
     // Many requests may have seen the same room. So each looks again once its socket has a file.
     const open = (options, ...rest) => {
       const socket = connect(options, ...rest);

@@ -11,14 +11,14 @@ export class Endpoints {
   // - unresolved: it has a name that may turn out to have several
   // - confirmed, served: it has answered for the store since its last failure, or at any time
   #all;
-  #resolves;
+  #lookups; // unless fetch resolves the names
   #missing = new Map(); // were asked in vain since the store last answered, and named this one
   current;
   storeId;
 
-  constructor(urls, resolves) {
-    this.#resolves = resolves;
-    this.#all = urls.map((url) => ({ url, unresolved: resolves && hasName(url) }));
+  constructor(urls, lookups) {
+    this.#lookups = lookups;
+    this.#all = urls.map((url) => ({ url, unresolved: Boolean(lookups) && hasName(url) }));
     [this.current] = this.#all;
   }
 
@@ -39,7 +39,7 @@ export class Endpoints {
       endpoint.confirmed = false;
       if (!this.#missing.has(endpoint)) this.#missing.set(endpoint, undefined);
     }
-    if (this.#resolves && hasName(endpoint.url)) {
+    if (this.#lookups && hasName(endpoint.url)) {
       const done = new AbortController();
       this.lookUp(endpoint).then(() => done.abort());
       await sleep(lookupMs, done.signal);
@@ -86,9 +86,10 @@ export class Endpoints {
   // fetch would choose the first address that accepts a connection, even if the node there hangs.
   // So after a failure each address becomes an endpoint, that first one last.
   async lookUp({ url }) {
-    if (!this.#resolves || !hasName(url)) return;
+    if (!this.#lookups || !hasName(url)) return;
     const named = this.#all.find((endpoint) => endpoint.url === url && !endpoint.address);
-    const found = await (named.lookup ??= addressesOf(url).finally(() => delete named.lookup));
+    const answer = await this.#lookups.resolve(new URL(url)).catch(() => []);
+    const found = [...new Set(answer.map(({ address }) => address))].slice(0, MAX_ADDRESSES);
     named.unresolved = false;
     if (found.length === 0) return;
     const isAddress = (endpoint) => endpoint.url === url && endpoint.address;
@@ -104,11 +105,4 @@ export class Endpoints {
 
 function hasName(url) {
   return !/^\[|^[\d.]+$/.test(new URL(url).hostname);
-}
-
-async function addressesOf(url) {
-  const { lookup } = (await import("node:dns")).default;
-  const found = await new Promise((resolve) =>
-    lookup(new URL(url).hostname, { all: true }, (_, all) => resolve(all ?? [])));
-  return [...new Set(found.map(({ address }) => address))].slice(0, MAX_ADDRESSES);
 }

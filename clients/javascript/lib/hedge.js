@@ -24,6 +24,7 @@ export async function hedge(endpoints, pacer, attempt, options) {
 async function raceCopies(endpoints, pacer, attempt, { traffic, pace, isFinal, signal }) {
   const due = new Map(); // when the nodes that have had a copy get the next one
   const ended = [];
+  const race = {};
   let [underWay, failures, widenAt, wake] = [0, 0, 0, new AbortController()];
   let lookUpAt = Infinity;
   const dueAt = (endpoint) =>
@@ -64,8 +65,10 @@ async function raceCopies(endpoints, pacer, attempt, { traffic, pace, isFinal, s
     const slowAt = now + pace.slowMs;
     due.set(endpoint, traffic.patient && endpoints.several ? Infinity : slowAt);
     underWay++;
+    const ticket = { race, slowAt };
+    pacer.beginCopy(endpoint, traffic, ticket);
     // A copy that has lost the race continues, and so finds out whether its node is faulty.
-    attempt(endpoint, { slowAt, paid: pacer.beginCopy(endpoint, traffic) })
+    attempt(endpoint, ticket)
       .then((answer) => end({ endpoint, answer }), (error) => end({ endpoint, error }));
   }
 }

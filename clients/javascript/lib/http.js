@@ -16,6 +16,11 @@ export class Exchange {
   /** @type {import("./traffic.js").Traffic | undefined} */
   traffic;
   mayConnectAgain = () => true; // although another request has left a handshake
+  /** @type {((heardAt: number) => boolean) | undefined} see replacements.js */
+  skipsIdle;
+  /** @type {((heardUntil: number) => void) | undefined} is set if it has skipped any */
+  closeIdle;
+  onNodeResponse = () => {};
   signal = this.#controller.signal;
 
   constructor(callerSignal) {

@@ -12,6 +12,7 @@ import { lacksFile } from "./files.js";
 import { hedge } from "./hedge.js";
 import { Exchange, linesOf } from "./http.js";
 import { Login } from "./login.js";
+import { Lookups } from "./lookups.js";
 import { Pacer } from "./pacer.js";
 import { decide, ENDPOINT_CODES, finalError, FIRST_ATTEMPT, isPassing } from "./retries.js";
 import { mayHaveApplied } from "./retries.js";
@@ -53,10 +54,11 @@ export class Nodes {
     if (!cert !== !key) throw invalid("cert and key go together.\nGive both, or neither.");
     const urls = [...new Set(endpoints.map(parseEndpoint))];
     this.urls = urls;
-    this.#endpoints = new Endpoints(urls, !fetch && !RESENDS_SILENTLY);
+    const lookups = fetch || RESENDS_SILENTLY ? undefined : new Lookups();
+    this.#endpoints = new Endpoints(urls, lookups);
     this.pacer = new Pacer(this.#endpoints);
     this.#census = new Census(this.#endpoints, this.#identify.bind(this));
-    this.#direct = new DirectHttp({ ca: cacert, cert, key });
+    this.#direct = new DirectHttp({ ca: cacert, cert, key }, lookups);
     if (secret && loginTokenFile) {
       throw invalid("There are two credentials.\nPass secret or loginTokenFile.");
     }
@@ -182,14 +184,15 @@ export class Nodes {
     const { signal } = request;
     const attemptMs = Math.max(this.#timeoutMs / 3, pace.attemptMs);
     const lane = traffic.patient ? "call" : "renewal";
-    const attempt = async (endpoint, pacing) => {
-      const copy = { ...request, ...pacing, traffic, lane, owner };
+    const attempt = async (endpoint, ticket) => {
+      const copy = { ...request, ticket, traffic, lane, owner };
       try {
         if (!harmless) await this.#probe(endpoint, undefined, copy, attemptMs, Infinity);
         return await this.#attempt(endpoint, copy, attemptMs);
       } catch (/** @type {any} */ error) {
+        if (signal.aborted || ticket.retired) throw error;
         const lasting = this.#isLasting(error);
-        if (!signal.aborted && (lasting || !isFinal(error)) && !isLocal(error)) {
+        if ((lasting || !isFinal(error)) && !isLocal(error)) {
           await this.#endpoints.leave(endpoint, !error.status || lasting, pace.ttlMs / 24);
         }
         throw error;
@@ -242,7 +245,7 @@ export class Nodes {
     let tracked;
     try {
       await this.pacer.admit(endpoint, { traffic, signal }, Infinity);
-      tracked = this.pacer.track(endpoint, { traffic, signal }, exchange);
+      tracked = this.pacer.track(endpoint, { traffic, signal, lane: "wait" }, exchange);
       const response = this.#open(endpoint, { ...request, lane: "wait" }, exchange);
       const attemptMs = Math.max(this.#timeoutMs / 3, 1000);
       const named = storeIdOf(await exchange.limit(attemptMs, response));
@@ -276,7 +279,7 @@ export class Nodes {
   // must not go to another cluster, nor be put in doubt by a server that is no node. And an
   // endpoint that hangs must leave time for the next one.
   async #probe(endpoint, spare, request, attemptMs, deadline) {
-    const { method, signal, lane, traffic, owner, slowAt, paid } = request;
+    const { method, signal, lane, traffic, owner, ticket } = request;
     if (endpoint.confirmed || !(this.#endpoints.several || endpoint.unresolved)) return;
     const shareMs = Math.max(until(deadline) / 2, MIN_CONTACT_MS);
     const hurried = (spare || endpoint.unresolved) && shareMs < attemptMs;
@@ -284,7 +287,7 @@ export class Nodes {
     const limitMs = Math.min(hurried ? shareMs : attemptMs, until(deadline));
     try {
       const probe = { method: "GET", path: "/v1/status", signal, lane, deadline: request.deadline };
-      await this.#attempt(endpoint, { ...probe, traffic, owner, slowAt, paid }, limitMs);
+      await this.#attempt(endpoint, { ...probe, traffic, owner, ticket }, limitMs);
     } catch (/** @type {any} */ error) {
       if (error.status && !this.#isLasting(error)) return; // a node of the store has answered
       throw errorOf({ ...error.problem, outcome: "not_applied" }, { cause: error.cause });
@@ -350,7 +353,7 @@ export class Nodes {
     });
     exchange.adopt(response);
     if (!response.headers.has("Fencekv-Node")) throw strangerError(endpoint.url, response);
-    this.pacer.heard(endpoint);
+    exchange.onNodeResponse();
     if (!this.#endpoints.accepts(endpoint, storeIdOf(response))) {
       throw otherStoreError(endpoint.url, response);
     }

@@ -2,8 +2,9 @@
 
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
 import { failedToConnect, isSilence, skipError } from "./errors.js";
+import { Budget, Replacements } from "./replacements.js";
 import { sleepUnless, until } from "./time.js";
-import { BUDGET_TOKENS, LINGER_MS, SILENCE_PAUSES_MS, TOKEN_MS } from "./traffic.js";
+import { LINGER_MS, SILENCE_PAUSES_MS } from "./traffic.js";
 
 const MAX_LINGERING = 16; // requests. Each holds a file
 
@@ -17,6 +18,11 @@ class Target {
   silence; // the error of a patient try, unless a node has responded since
   /** @type {Set<{exchange: any, slowAt: number}>} */
   unanswered = new Set(); // the open copies of hedged requests since the last response
+
+  /** @param {Budget} budget */
+  constructor(budget) {
+    this.replacements = new Replacements(budget);
+  }
 
   // A dial that hangs costs the node nothing, so urgent traffic doesn't count it.
   /** @param {boolean} patient */
@@ -36,7 +42,7 @@ export class Pacer {
   #turns = 0;
   #pauses = 0; // of the backoff, since the last patient success
   #pauseEnd = 0;
-  #fullAt = 0; // when the budget has all its tokens again
+  #budget = new Budget(() => this.notify());
   #lingering = 0;
   #changed = new AbortController();
 
@@ -82,16 +88,17 @@ export class Pacer {
     const backoffEnd = this.#backoffEnd(endpoint, traffic);
     if (!this.#target(endpoint).isSlow(traffic.patient)) return backoffEnd;
     if (traffic.patient && this.#endpoints.several) return Infinity;
-    return Math.max(backoffEnd, this.#tokenAt());
+    return Math.max(backoffEnd, this.#budget.tokenAt());
   }
 
   /**
-   * Begins a copy that is ready, and reports whether it has paid a token.
+   * Begins a copy that is ready.
    * @param {object} endpoint @param {PacedTraffic} traffic
+   * @param {import("./replacements.js").Ticket} ticket
    */
-  beginCopy(endpoint, traffic) {
+  beginCopy(endpoint, traffic, ticket) {
     this.#takeTurn(endpoint, traffic);
-    return this.#target(endpoint).isSlow(traffic.patient) && this.#pay();
+    if (this.#target(endpoint).isSlow(traffic.patient)) this.#budget.pay(ticket);
   }
 
   /**
@@ -99,7 +106,8 @@ export class Pacer {
    * first let it linger for an answer that the caller has given up on, to keep its connection.
    * @param {object} endpoint @param {any} request @param {any} exchange
    */
-  track(endpoint, { traffic, signal, slowAt, paid }, exchange) {
+  track(endpoint, { traffic, signal, method, lane, ticket = {} }, exchange) {
+    const { slowAt } = ticket;
     const target = this.#target(endpoint);
     const { responses } = target;
     const lingerEnd = performance.now() + LINGER_MS;
@@ -107,14 +115,24 @@ export class Pacer {
     if (slowAt) target.unanswered.add(copy);
     exchange.traffic = traffic;
     // The only endpoint may be a load balancer, where another connection gets another node.
-    exchange.mayConnectAgain = () => !traffic || paid || (!this.#endpoints.several && this.#pay());
+    exchange.mayConnectAgain = () =>
+      !traffic || ticket.paid || (!this.#endpoints.several && this.#budget.pay(ticket));
+    // The signal of an ordinary call may be the program's own timeout.
+    const isOrdinary = !traffic && lane !== "wait";
+    const isCanceled = () => !isOrdinary && signal?.aborted;
+    const replacement = target.replacements.track(exchange, ticket, isCanceled);
+    exchange.onNodeResponse = () => {
+      replacement.heard();
+      this.#heard(target);
+    };
     return {
       succeeded: () => {
+        if (method !== "GET") replacement.succeeded(); // a probe is quick even with a slow disk
         if (traffic?.patient) this.#pauses = 0;
         if (this.#target(this.#endpoints.current).silence) this.#endpoints.current = endpoint;
       },
       failed: (/** @type {any} */ error) => {
-        if (paid && (!exchange.reached || failedToConnect(error.cause))) this.#refund();
+        if (!exchange.reached || failedToConnect(error.cause)) this.#budget.refund(ticket);
         if (!traffic?.patient || signal?.aborted || target.responses !== responses) return;
         if (isSilence(error)) target.silence = error;
       },
@@ -133,9 +151,8 @@ export class Pacer {
     };
   }
 
-  /** Notes any response from a node. @param {object} endpoint */
-  heard(endpoint) {
-    const target = this.#target(endpoint);
+  /** Notes any response from a node. @param {Target} target */
+  #heard(target) {
     const wasHeldBack = target.silence || target.isSlow(true);
     target.responses++;
     target.silence = undefined;
@@ -171,30 +188,13 @@ export class Pacer {
     this.notify(); // it is the turn of another endpoint
   }
 
-  // Returns when the budget has a token, or 0 if that is now.
-  #tokenAt() {
-    const time = this.#fullAt - (BUDGET_TOKENS - 1) * TOKEN_MS;
-    return until(time) > 0 ? time : 0;
-  }
-
-  #pay() {
-    if (this.#tokenAt() > 0) return false;
-    this.#fullAt = Math.max(this.#fullAt, performance.now()) + TOKEN_MS;
-    return true;
-  }
-
-  #refund() {
-    this.#fullAt -= TOKEN_MS;
-    this.notify();
-  }
-
   #all() {
     return this.#endpoints.untried(new Set()).map((endpoint) => this.#target(endpoint));
   }
 
   /** @param {object} endpoint */
   #target(endpoint) {
-    const target = this.#targets.get(endpoint) ?? new Target();
+    const target = this.#targets.get(endpoint) ?? new Target(this.#budget);
     this.#targets.set(endpoint, target);
     return target;
   }

@@ -23,6 +23,7 @@ export const TRAFFIC = Symbol("traffic");
 export const SILENCE_PAUSES_MS = [1000, 2000, 4000, 5000]; // the backoff, before its jitter
 export const BUDGET_TOKENS = 4; // enough for one failover
 export const TOKEN_MS = 15_000; // until the budget has one more
+export const QUICK_MS = 1000; // a node that responds so soon is not overloaded
 export const LINGER_MS = 20_000; // of a request or a handshake that nobody waits for
 
 export const REPORT_TTL_MS = 15_000;

@@ -1,9 +1,12 @@
 // If these fail, a fleet of programs answers slow nodes with new connections, and keeps them down.
 
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { once } from "node:events";
 import net from "node:net";
+import { execPath } from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
 import { Client } from "fencekv";
 import { other, shared, startCluster, until } from "./driver.js";
 
@@ -45,6 +48,10 @@ async function inSomeRun(run, want) {
 }
 
 export default {
+  async "each rule holds in a simulated network"() {
+    await promisify(execFile)(execPath, ["network.js"]);
+  },
+
   async "a follower of slow nodes has two connections"({ signal }) {
     const { node: leader } = await shared.do("leader");
     const leaderLast = [1, 2, 3].map((n) => shared.endpoints[(leader + n) % 3]);

@@ -28,6 +28,7 @@ if (isNode) {
 
 // The guide says that these runtimes lack these features.
 if (!isNode) Reflect.deleteProperty(endpoints, "the first address of a name hangs");
+if (!isNode) Reflect.deleteProperty(connections, "each rule holds in a simulated network");
 if (!isNode) Reflect.deleteProperty(busy, "a pause costs no connection"); // they don't tell
 if (versions.deno) {
   Reflect.deleteProperty(connections, "a call that gives up leaves its handshake to the next one");
