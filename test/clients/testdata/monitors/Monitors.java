@@ -35,8 +35,9 @@ final class Monitors {
       | java.lang.(Object#(<init>|equals|getClass|toString) | Iterable#forEach)
       | java.lang.System#(nanoTime|currentTimeMillis)
       | java.lang.Thread#(<init>|setDaemon|start|isAlive|currentThread|isInterrupted)
-      | java.util.(\\w*(List|Map|Set|Deque)|Collections?|Objects|Optional|UUID|HexFormat)#.*
+      | java.util.(\\w*(List|Map|Set|Deque)|Collections?|Objects|Optional\\w*|UUID|HexFormat)#.*
       | java.util.(stream|regex)[.].*
+      | java.util.concurrent.atomic.AtomicReference#(get|set|getAndSet)
       | java.util.concurrent.(Future#isDone|FutureTask#<init>)
       """.replaceAll("\\s", ""));
 

@@ -2,10 +2,12 @@ package io.fencekv;
 
 import java.util.HashMap;
 import java.util.Map;
+import java.util.stream.Stream;
 
 /**
  * Limits how often a client replaces a connection because that is slow. The node may be overloaded,
- * and a handshake costs it more than many calls. A dial that reaches no node costs nothing.
+ * and a handshake costs it more than many calls. A dial that reaches no node costs nothing,
+ * and neither does a connection on which a node responds quickly.
  */
 final class Budget {
   private static final long SIZE = 4; // enough for one failover
@@ -14,10 +16,10 @@ final class Budget {
 
   private final Platform platform;
 
-  // Guarded by this. The urgent requests and handshakes that have begun since the last response at
-  // their endpoint, and when each makes that slow.
-  private final Map<Endpoint, Map<Object, Long>> unanswered = new HashMap<>();
+  // Guarded by this. The copies, urgent requests and urgent handshakes that await a response.
+  private final Map<Pool.Lane, Map<Object, Debt>> debts = new HashMap<>();
   private long fullAt;
+  private long allTokensUntil = Long.MIN_VALUE;
 
   Budget(Platform platform) {
     this.platform = platform;
@@ -26,12 +28,31 @@ final class Budget {
 
   /** Reports whether a connection may be replaced. The last token is for other endpoints. */
   synchronized boolean hasToken() {
-    return has(2);
+    return has(platform.monotonic() < allTokensUntil ? 1 : 2);
   }
 
-  /** Takes a token for a replacement, and reports whether there was one. */
-  synchronized boolean spend() {
-    return hasToken() && borrow();
+  /** Frees the last token for a while, because replacements help and there is no other endpoint. */
+  synchronized void freeLastToken() {
+    allTokensUntil = platform.monotonic() + REFILL;
+  }
+
+  /** Takes a token for a replacement, and reports whether the ticket has one now. */
+  synchronized boolean spend(Ticket ticket) {
+    if (ticket.paidAt().isEmpty() && hasToken() && borrow()) {
+      ticket.addToken(platform.running());
+    }
+    return ticket.paidAt().isPresent();
+  }
+
+  synchronized void refund(Ticket ticket) {
+    if (ticket.removeToken()) {
+      fullAt -= REFILL;
+    }
+  }
+
+  /** Reports whether a response at this moment shows that its node is not overloaded. */
+  boolean isQuick(long began) {
+    return platform.running() - began < SLOW_AFTER;
   }
 
   /** Is like spend, for a handshake while one with another endpoint is under way. */
@@ -53,31 +74,51 @@ final class Budget {
   /** Reports whether another urgent connection to an endpoint costs a token. */
   synchronized boolean isSlow(Endpoint endpoint) {
     long now = platform.running();
-    return unansweredAt(endpoint).values().stream().anyMatch(slowAt -> slowAt <= now);
+    return urgentDebts(endpoint).anyMatch(debt -> debt.slowAt <= now);
+  }
+
+  /** Returns the monotonic time at which the latest work began that is silent in a lane. */
+  synchronized long silentSince(Pool.Lane lane) {
+    long now = platform.running();
+    return debtsIn(lane).values().stream().filter(debt -> debt.slowAt <= now)
+        .mapToLong(debt -> debt.began).max().orElse(Long.MIN_VALUE);
   }
 
   /** Makes an endpoint slow at once, if it owes a response. */
   synchronized void markSlow(Endpoint endpoint) {
-    unansweredAt(endpoint).replaceAll((work, slowAt) -> Long.MIN_VALUE);
+    urgentDebts(endpoint).forEach(debt -> debt.slowAt = Long.MIN_VALUE);
   }
 
-  synchronized void begin(Endpoint endpoint, Object work) {
-    unansweredAt(endpoint).put(work, platform.running() + SLOW_AFTER);
+  synchronized void begin(Pool.Lane lane, Object work) {
+    debtsIn(lane).put(work, new Debt());
   }
 
-  synchronized void end(Endpoint endpoint, Object work) {
-    unansweredAt(endpoint).remove(work);
+  synchronized void end(Pool.Lane lane, Object work) {
+    debtsIn(lane).remove(work);
   }
 
+  /** Notes a response of a node. A handshake or an error may come from a proxy. */
   synchronized void noteResponse(Endpoint endpoint) {
-    unansweredAt(endpoint).clear();
+    urgentDebts(endpoint).forEach(debt -> debt.overtaken = true);
   }
 
   private boolean has(long tokens) {
     return fullAt - platform.monotonic() <= (SIZE - tokens) * REFILL;
   }
 
-  private Map<Object, Long> unansweredAt(Endpoint endpoint) {
-    return unanswered.computeIfAbsent(endpoint, unused -> new HashMap<>());
+  /** Returns those that have begun since the last response at an endpoint. */
+  private Stream<Debt> urgentDebts(Endpoint endpoint) {
+    var lane = Pool.Lane.of(endpoint, Traffic.URGENT);
+    return debtsIn(lane).values().stream().filter(debt -> !debt.overtaken);
+  }
+
+  private Map<Object, Debt> debtsIn(Pool.Lane lane) {
+    return debts.computeIfAbsent(lane, unused -> new HashMap<>());
+  }
+
+  private final class Debt {
+    final long began = platform.monotonic();
+    long slowAt = platform.running() + SLOW_AFTER;
+    boolean overtaken; // the endpoint has responded to something else
   }
 }

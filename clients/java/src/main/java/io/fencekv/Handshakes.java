@@ -33,7 +33,7 @@ final class Handshakes {
     wire.setDeadline(platform.running() + Traffic.LINGER);
     if (lane.reserved()) {
       urgent.put(wire, lane.endpoint());
-      budget.begin(lane.endpoint(), wire);
+      budget.begin(lane, wire);
     }
     platform.start("handshake", () -> {
       try {
@@ -82,11 +82,10 @@ final class Handshakes {
       throws IOException {
     try {
       wire.encrypt(tls, lane.endpoint());
-      budget.noteResponse(lane.endpoint());
       return new Connection(wire, tls);
     } finally {
       urgent.remove(wire);
-      budget.end(lane.endpoint(), wire);
+      budget.end(lane, wire);
     }
   }
 

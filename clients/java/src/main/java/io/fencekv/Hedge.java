@@ -86,7 +86,7 @@ final class Hedge {
     Response send(Caller caller, Endpoint endpoint) throws Failure;
   }
 
-  private record Copy(Endpoint endpoint, long began) {}
+  private record Copy(Endpoint endpoint, long began, Ticket ticket) {}
 
   private record Result(Copy copy, Response response, Failure failure) {}
 
@@ -117,6 +117,7 @@ final class Hedge {
         }
         if (result.response() != null) {
           moveTo(result.copy());
+          retireBefore(result.copy());
           return result.response();
         }
         if (isFinal.test(result.failure())) {
@@ -148,13 +149,14 @@ final class Hedge {
         widenAt = now + pace.copyAfter();
       }
       Budget budget = caller.nodes().pool().budget();
+      Ticket ticket = Ticket.ofCopy();
       if (underWay.stream().noneMatch(copy -> copy.endpoint().equals(next))) {
-        start(next);
+        start(next, ticket);
       } else if (!pace.isPatient()) {
         budget.markSlow(next); // the copy pays once its dial has succeeded
-        start(next);
-      } else if (all.size() == 1 && budget.spend()) {
-        start(next);
+        start(next, ticket);
+      } else if (all.size() == 1 && budget.spend(ticket)) {
+        start(next, ticket);
       }
       return 0;
     }
@@ -164,11 +166,11 @@ final class Hedge {
     }
 
     // A copy that has lost the race continues, because that saves its connection.
-    private void start(Endpoint endpoint) {
-      var copy = new Copy(endpoint, platform.running());
+    private void start(Endpoint endpoint, Ticket ticket) {
+      var copy = new Copy(endpoint, platform.running(), ticket);
       underWay.add(copy);
       inTime.add(copy);
-      Nodes nodes = caller.nodes().as(pace.beginTry()).onlyWhile(() -> !over);
+      Nodes nodes = caller.nodes().as(pace.beginTry()).onlyWhile(() -> !over).holding(ticket);
       Caller lingering = Caller.withTryTimeout(nodes, Traffic.LINGER);
       platform.start("renewal", () -> results.add(send(lingering, copy)));
     }
@@ -189,6 +191,13 @@ final class Hedge {
       while (!inTime.isEmpty() && inTime.peek().began() <= overdue) {
         routes.markFaulty(inTime.remove().endpoint());
       }
+    }
+
+    private void retireBefore(Copy winner) {
+      over = true; // so that their end doesn't count against the node
+      List<Ticket> forerunners = underWay.subList(0, underWay.indexOf(winner)).stream()
+          .filter(copy -> copy.endpoint().equals(winner.endpoint())).map(Copy::ticket).toList();
+      caller.nodes().pool().noteSuccess(winner.began(), forerunners, !routes.mayHaveSeveral());
     }
 
     // Later calls must not wait for a node that was overtaken. Its late response clears its name.

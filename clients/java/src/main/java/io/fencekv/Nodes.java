@@ -6,29 +6,34 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
 
 /** Sends single tries of one kind of traffic. A try that is no longer wanted is not sent. */
 record Nodes(Platform platform, Pool pool, Routes routes, Credential credential, Traffic traffic,
-    BooleanSupplier isWanted) {
+    BooleanSupplier isWanted, Supplier<Ticket> tickets) {
   private static final long MIN_PAUSE = 50; // a try may be skipped although the backoff is over
 
   Nodes(Platform platform, Pool pool, Routes routes, Credential credential) {
-    this(platform, pool, routes, credential, Traffic.ORDINARY, () -> true);
+    this(platform, pool, routes, credential, Traffic.ORDINARY, () -> true, Ticket::ofTry);
   }
 
   /** Is for a login. Other tries share that, and the one that needs it has passed the backoff. */
   Nodes with(Credential other) {
     Traffic kind = traffic.follows() ? Traffic.PROMPT : traffic;
-    return new Nodes(platform, pool, routes, other, kind, () -> true);
+    return new Nodes(platform, pool, routes, other, kind, () -> true, Ticket::ofTry);
   }
 
   Nodes as(Traffic kind) {
-    return new Nodes(platform, pool, routes, credential, kind, isWanted);
+    return new Nodes(platform, pool, routes, credential, kind, isWanted, tickets);
   }
 
   Nodes onlyWhile(BooleanSupplier wanted) {
     BooleanSupplier both = () -> isWanted.getAsBoolean() && wanted.getAsBoolean();
-    return new Nodes(platform, pool, routes, credential, traffic, both);
+    return new Nodes(platform, pool, routes, credential, traffic, both, tickets);
+  }
+
+  Nodes holding(Ticket ticket) {
+    return new Nodes(platform, pool, routes, credential, traffic, isWanted, () -> ticket);
   }
 
   Response send(Call call, Endpoint endpoint, long deadline) throws Failure {
@@ -144,9 +149,10 @@ record Nodes(Platform platform, Pool pool, Routes routes, Credential credential,
   private Opened exchange(Call call, String secret, Endpoint endpoint, long deadline)
       throws Failure {
     byte[] request = call.encode(endpoint, secret);
+    Ticket ticket = tickets.get();
     Connection connection;
     try {
-      connection = pool.connect(endpoint, traffic, deadline);
+      connection = pool.connect(endpoint, traffic, ticket, deadline);
     } catch (IOException e) {
       throw blame(endpoint, Failure.ofNetwork(endpoint, e, false, platform.running() >= deadline));
     }
@@ -156,7 +162,7 @@ record Nodes(Platform platform, Pool pool, Routes routes, Credential credential,
     }
     try {
       connection.setDeadline(deadline);
-      Head head = pool.exchange(connection, endpoint, traffic, request);
+      Head head = pool.exchange(connection, endpoint, traffic, ticket, request);
       return checkResponse(call, endpoint, connection, head);
     } catch (IOException e) {
       connection.close();

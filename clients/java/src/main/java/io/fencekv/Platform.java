@@ -6,6 +6,8 @@ import java.io.InterruptedIOException;
 import java.io.OutputStream;
 import java.net.InetAddress;
 import java.net.SocketTimeoutException;
+import java.net.UnknownHostException;
+import java.util.List;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
@@ -36,6 +38,10 @@ interface Platform {
 
   /** Opens a TCP connection. */
   Wire connect(Endpoint endpoint, InetAddress address, long deadline) throws IOException;
+
+  default List<InetAddress> lookUp(String host) throws UnknownHostException {
+    return List.of(InetAddress.getAllByName(host));
+  }
 
   default Moment now() {
     return new Moment(monotonic(), wall());

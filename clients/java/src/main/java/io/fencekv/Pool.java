@@ -9,23 +9,31 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.ExecutionException;
 import java.util.function.Supplier;
-import java.util.stream.Stream;
 import javax.net.ssl.SSLContext;
 
-/** Opens connections, and keeps idle ones. */
+/**
+ * Decides whether a connection is opened, kept or retired.
+ *
+ * <ol>
+ *   <li>An idle connection is suspect if its last response is older than a request that is silent.
+ *   <li>A try that pays from the budget gets a new connection instead.
+ *   <li>If a node responds to that try within a second, it is refunded, and the suspect connections
+ *       are retired.
+ *   <li>If a copy succeeds within a second, its silent forerunners there are retired and refunded.
+ * </ol>
+ *
+ * <p>A request that somebody still waits for is never retired. It has its own timeout.
+ */
 final class Pool {
   private static final long CONNECT_TIMEOUT = 3000;
   private static final long IDLE_TIMEOUT = 60_000; // below the node's, so no write meets its close
   private static final long UNUSED_TIMEOUT = 4000; // a node waits 5 s for the first request
   private static final int MAX_IDLE = 64; // in one lane
-  private static final int MAX_ADDRESSES = 32; // of one name
 
   private final Platform platform;
   private final Supplier<SSLContext> tls;
-  private final Map<String, List<InetAddress>> addresses = new ConcurrentHashMap<>();
-  private final SharedWork<String, InetAddress[]> lookups;
+  private final Lookups lookups;
   private final Budget budget;
   private final Handshakes handshakes;
   private final Set<Connection> inBackground = ConcurrentHashMap.newKeySet(); // await a response
@@ -37,7 +45,7 @@ final class Pool {
   Pool(Platform platform, Supplier<SSLContext> tls) {
     this.platform = platform;
     this.tls = tls;
-    this.lookups = new SharedWork<>(platform, "lookup");
+    this.lookups = new Lookups(platform);
     this.budget = new Budget(platform);
     this.handshakes = new Handshakes(platform, budget, this::putBack);
   }
@@ -49,22 +57,27 @@ final class Pool {
   /** Never waits for the connection of another call. */
   Connection connect(Lane lane, long deadline) throws IOException {
     Connection kept = reuse(lane);
-    return kept != null ? kept : dial(lane, false, deadline);
+    return kept != null ? kept : dial(lane, null, deadline);
   }
 
   /** Is like connect, but obeys the rules of the traffic. A failure says that it must skip. */
-  Connection connect(Endpoint endpoint, Traffic traffic, long deadline)
+  Connection connect(Endpoint endpoint, Traffic traffic, Ticket ticket, long deadline)
       throws IOException, Failure {
     Lane lane = Lane.of(endpoint, traffic);
     boolean slow = traffic == Traffic.URGENT && budget.isSlow(endpoint);
     if (slow && budget.hasToken()) {
       drop(lane); // behind a load balancer, they may all lead to the same frozen node
-      return dial(lane, true, deadline);
+      return dial(lane, ticket, deadline);
+    }
+    boolean mayPay = traffic == Traffic.URGENT && budget.hasToken();
+    boolean mayReplace = mayPay || ticket.paidAt().isPresent();
+    if (mayReplace && nextIdleSince(lane) <= budget.silentSince(lane)) {
+      return dial(lane, ticket, deadline);
     }
     Connection kept = reuse(lane);
     if (kept == null && traffic != Traffic.ORDINARY && handshakes.hasLeft(lane)) {
       if (traffic == Traffic.PROMPT && budget.hasToken()) {
-        return dial(lane, true, deadline);
+        return dial(lane, ticket, deadline);
       }
       handshakes.awaitLeft(lane, connectLimit(deadline));
       kept = reuse(lane);
@@ -73,25 +86,52 @@ final class Pool {
       String why = endpoint.url() + " has not responded to earlier requests";
       throw new Failure(Failure.Kind.PASSING, false, why, null);
     }
-    return kept != null ? kept : dial(lane, false, deadline);
+    return kept != null ? kept : dial(lane, null, deadline);
   }
 
   /** Sends a request, and reads its response up to the body. */
-  Head exchange(Connection connection, Endpoint endpoint, Traffic traffic, byte[] request)
-      throws IOException {
+  Head exchange(Connection connection, Endpoint endpoint, Traffic traffic, Ticket ticket,
+      byte[] request) throws IOException {
+    Lane lane = Lane.of(endpoint, traffic);
     if (traffic != Traffic.ORDINARY) {
       inBackground.add(connection);
     }
-    if (traffic == Traffic.URGENT) {
-      budget.begin(endpoint, connection);
+    if (traffic == Traffic.URGENT || ticket.isCopy()) {
+      budget.begin(lane, connection);
     }
+    ticket.beginWait(connection);
+    Head head;
+    boolean retired;
     try {
-      Head head = connection.exchange(request);
-      budget.noteResponse(endpoint);
-      return head;
+      head = connection.exchange(request);
     } finally {
-      budget.end(endpoint, connection);
+      retired = ticket.endWait() == null;
+      budget.end(lane, connection);
       inBackground.remove(connection);
+    }
+    if (retired) {
+      throw new IOException("another copy was quicker");
+    }
+    if (head.isFromNode()) {
+      noteResponse(lane, ticket);
+    }
+    return head;
+  }
+
+  /** Notes the success of a copy. Its forerunners are the earlier ones at the same endpoint. */
+  void noteSuccess(long began, List<Ticket> forerunners, boolean onlyEndpoint) {
+    if (forerunners.isEmpty() || !budget.isQuick(began)) {
+      return;
+    }
+    if (onlyEndpoint) {
+      budget.freeLastToken();
+    }
+    for (Ticket ticket : forerunners) {
+      Connection silent = ticket.endWait();
+      if (silent != null) {
+        budget.refund(ticket); // a proxy may have sent a replacement to its hung node, too
+        silent.close();
+      }
     }
   }
 
@@ -110,13 +150,7 @@ final class Pool {
 
   /** Makes the next try in a lane look its name up, and use a new connection. */
   void drop(Lane lane) {
-    Deque<Idle> dropped;
-    synchronized (this) {
-      dropped = idle.remove(lane);
-    }
-    if (dropped != null) {
-      dropped.forEach(each -> each.connection().close());
-    }
+    closeIdle(lane, Long.MAX_VALUE);
   }
 
   /** Ends all connections but those of ordinary calls that are under way. */
@@ -133,7 +167,33 @@ final class Pool {
 
   /** Returns how many addresses a host had at its last lookup, or 0 before the first. */
   int countAddresses(Endpoint endpoint) {
-    return endpoint.isNumeric() ? 1 : addresses.getOrDefault(endpoint.host(), List.of()).size();
+    return lookups.countAddresses(endpoint);
+  }
+
+  private void noteResponse(Lane lane, Ticket ticket) {
+    budget.noteResponse(lane.endpoint());
+    if (ticket.paidAt().stream().anyMatch(budget::isQuick)) {
+      budget.refund(ticket);
+      long silentSince = budget.silentSince(lane);
+      closeIdle(Lane.of(lane.endpoint(), Traffic.URGENT), silentSince);
+      closeIdle(Lane.of(lane.endpoint(), Traffic.ORDINARY), silentSince);
+    }
+  }
+
+  /** Closes the connections that were already idle at a monotonic time. */
+  private void closeIdle(Lane lane, long time) {
+    List<Idle> old;
+    synchronized (this) {
+      Deque<Idle> kept = idle.getOrDefault(lane, new ArrayDeque<>());
+      old = kept.stream().filter(each -> each.since().monotonic() <= time).toList();
+      kept.removeAll(old);
+    }
+    old.forEach(each -> each.connection().close());
+  }
+
+  private synchronized long nextIdleSince(Lane lane) {
+    Idle next = idle.containsKey(lane) ? idle.get(lane).peek() : null;
+    return next == null ? Long.MAX_VALUE : next.since().monotonic();
   }
 
   /** Returns null if no connection is idle. */
@@ -149,15 +209,17 @@ final class Pool {
     return null;
   }
 
-  private Connection dial(Lane lane, boolean replaces, long deadline) throws IOException {
+  /** The payer is null, unless the connection replaces another. */
+  private Connection dial(Lane lane, Ticket payer, long deadline) throws IOException {
+    boolean replaces = payer != null;
     Endpoint endpoint = lane.endpoint();
     SSLContext context = endpoint.hasTls() ? tls.get() : null;
-    InetAddress address = resolve(endpoint, deadline);
+    InetAddress address = lookups.resolve(endpoint, deadline);
     long limit = connectLimit(deadline);
     Platform.Wire wire = platform.connect(endpoint, address, limit);
     // An overloaded cluster must not get a handshake at each node for free.
     boolean borrows = !replaces && lane.reserved() && handshakes.isBusyElsewhere(endpoint);
-    if (replaces && !budget.spend() || borrows && !budget.borrow()) {
+    if (replaces && !budget.spend(payer) || borrows && !budget.borrow()) {
       wire.close();
       throw new IOException("the client still waits for a node that is slow");
     }
@@ -178,24 +240,6 @@ final class Pool {
 
   private synchronized Idle pollIdle(Lane lane) {
     return idle.containsKey(lane) ? idle.get(lane).poll() : null;
-  }
-
-  private InetAddress resolve(Endpoint endpoint, long deadline) throws IOException {
-    String host = endpoint.host();
-    if (endpoint.isNumeric()) {
-      return InetAddress.getByName(host);
-    }
-    try {
-      var lookup = lookups.start(host, () -> InetAddress.getAllByName(host));
-      List<InetAddress> found = List.of(platform.await(lookup, deadline));
-      // Known addresses keep their order, because many DNS servers shuffle theirs.
-      var known = addresses.getOrDefault(host, List.of()).stream().filter(found::contains);
-      var all = Stream.concat(known, found.stream()).distinct().limit(MAX_ADDRESSES).toList();
-      addresses.put(host, all);
-      return all.get(endpoint.index() % all.size());
-    } catch (ExecutionException e) {
-      throw new IOException("can't look up " + Text.reason(e.getCause()), e.getCause());
-    }
   }
 
   /** Calls that share connections. Renewals have reserved ones, so they need no handshake. */

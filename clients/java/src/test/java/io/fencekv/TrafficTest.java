@@ -112,7 +112,8 @@ class TrafficTest extends Story {
       for (int i = 0; i < 6; i++) {
         var node = new Endpoint("https://n" + i, "127.0.0.1", frozen.getLocalPort(), 0);
         int before = platform.threads.get();
-        Future<?> dial = inThread(() -> pool.connect(node, Traffic.URGENT, Long.MAX_VALUE));
+        Future<?> dial =
+            inThread(() -> pool.connect(node, Traffic.URGENT, Ticket.ofCopy(), Long.MAX_VALUE));
         Remote.await(() -> dial.isDone() || platform.threads.get() > before);
         refused.add(dial.isDone());
       }
