@@ -87,7 +87,7 @@ type pipeline struct {
 	stage   *stageClock         // of the open stage; nil unless the record allows stops
 	passed  *wire.RolloutStatus // with which the last stage of this run has passed; may be nil
 	unbaked bool                // consumers were admitted since the last bake began
-	latest  *wire.RolloutStatus // the last one that await has read; may be nil
+	latest  *wire.RolloutStatus // the last one that prepare or await has read
 }
 
 func (r *Flags) newPipeline(a *cli.App, c *cli.Caller, plan *plans.Plan) *pipeline {
@@ -118,6 +118,7 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 		return err
 	}
 	p.recorded = true
+	p.warnOfUnseen(p.latest)
 	s, err := p.watch(alive.Context())
 	if err == nil {
 		err = p.finish(ctx, s)

@@ -51,7 +51,10 @@ func (p *pipeline) prepare(ctx context.Context, plan *plans.Plan) error {
 	if err != nil {
 		return err
 	}
-	p.warnOfUnseen(&s)
+	p.latest = &s
+	if p.dry || p.app.Flags.Output != cli.AsJSON { // otherwise a refusal must be all that stderr has
+		p.warnOfUnseen(&s)
+	}
 	if err := p.refuseForNow(p.checkConsumers(&s)); err != nil {
 		return err
 	}

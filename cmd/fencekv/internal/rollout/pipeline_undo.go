@@ -29,7 +29,11 @@ func (p *pipeline) undo(ctx context.Context, failure error) error {
 		cli.Notef(p.app, "%s\n", advice)
 	}
 	if len(p.changes) == 0 {
-		cli.Notef(p.app, "This run changed no keys, so it has nothing to write back.\n%s\n", p.adviseUnchanged(ctx))
+		advice := p.adviseUnchanged(ctx)
+		if _, stopped := errors.AsType[shortLivedError](failure); stopped && p.record.Stages != nil { // no status shows that failure
+			advice = trees.AdviseFailedStages(p.prefix, p.record.Revision)
+		}
+		cli.Notef(p.app, "This run changed no keys, so it has nothing to write back.\n%s\n", advice)
 		return cli.ExitStatus(wire.ExitRollout)
 	}
 	if errors.Is(failure, errUntested) && !compat.UntestedRollouts.On() {
