@@ -9,9 +9,12 @@
 package lookup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
+	"net/http/httptrace"
+	"strings"
 	"sync"
 	"time"
 )
@@ -63,7 +66,25 @@ type query struct {
 func New(lookup Func) *Resolver { return &Resolver{lookup: lookup, names: map[string]*name{}} }
 
 // Resolve returns at least one address of host. The caller must not change them.
+// An httptrace.ClientTrace in ctx sees the caller's wait as its lookup.
 func (r *Resolver) Resolve(ctx context.Context, host string, fallback Fallback) ([]string, error) {
+	trace := cmp.Or(httptrace.ContextClientTrace(ctx), &httptrace.ClientTrace{})
+	if trace.DNSStart != nil {
+		trace.DNSStart(httptrace.DNSStartInfo{Host: host})
+	}
+	found, err := r.await(ctx, host, fallback)
+	if trace.DNSDone != nil {
+		done := httptrace.DNSDoneInfo{Err: err}
+		for _, address := range found {
+			ip, zone, _ := strings.Cut(address, "%")
+			done.Addrs = append(done.Addrs, net.IPAddr{IP: net.ParseIP(ip), Zone: zone})
+		}
+		trace.DNSDone(done)
+	}
+	return found, err
+}
+
+func (r *Resolver) await(ctx context.Context, host string, fallback Fallback) ([]string, error) {
 	n, q := r.begin(host)
 	if q == nil {
 		return r.lastGood(n, Always), nil

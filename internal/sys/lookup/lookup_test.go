@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net"
+	"net/http/httptrace"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -53,5 +54,18 @@ func TestResolve(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// If this fails, tracers lose the lookup, and doctor takes a slow DNS for a dead node.
+func TestResolveIsTraced(t *testing.T) {
+	var seen string
+	ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{
+		DNSStart: func(i httptrace.DNSStartInfo) { seen += i.Host },
+		DNSDone:  func(i httptrace.DNSDoneInfo) { seen += " is " + i.Addrs[0].String() },
+	})
+	r := New(func(context.Context, string) ([]string, error) { return []string{"127.0.0.1"}, nil })
+	if _, err := r.Resolve(ctx, "kv.test", Never); err != nil || seen != "kv.test is 127.0.0.1" {
+		t.Errorf("the trace saw %q, and the error is %v", seen, err)
 	}
 }
