@@ -1,8 +1,10 @@
 # For make suite NAME=…. .ci/run full runs all but the last four.
 .PHONY: system proxies races platforms compat lint chart deploy sql ui modules conformance matrix openapi telegraf otelcol traefik
 
+# The table of network faults runs in real time and at a high priority. So it runs alone, without the race detector.
 system: $(BUILT) ## real processes with real programs: pages, proxies, disks, faults, Java, Spring Boot, Python and JavaScript
-	@$(MAKE) --no-print-directory -f Makefile -f test/suites.mk -k -j 2 $(SYSTEM:./test/%=system/%) system/bulk
+	@$(MAKE) --no-print-directory -f Makefile -f test/suites.mk -k -j 2 $(filter-out %/network,$(SYSTEM:./test/%=system/%)) system/bulk; \
+		others=$$?; $(PLAIN_TEST) -count=1 ./test/clients/contract/network && exit $$others
 
 # Nodes are processes without the race detector. It can only check the Go client inside a test, which
 # test/durability, test/fault and these tests of large loads leave to the others.
@@ -10,10 +12,6 @@ BULK := '^Test(WaitersKeepNoHolderOut|TerraformLargestState)$$'
 
 system/durability system/fault:
 	$(PLAIN_TEST) -count=1 ./test/$(@F)
-
-# Its cases run in real time, and the race detector would need more than two cores for them.
-system/clients/contract/network:
-	$(PLAIN_TEST) -count=1 ./test/clients/contract/network
 
 system/bulk:
 	$(PLAIN_TEST) -count=1 ./test/system -run $(BULK)

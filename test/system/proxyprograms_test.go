@@ -7,10 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -20,6 +18,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/ops/local"
 	"github.com/fencekv/fencekv/test/kit/harness"
+	balancers "github.com/fencekv/fencekv/test/kit/proxy/balancer"
 )
 
 // needPrograms skips the test unless the programs are installed, and returns the path of the first.
@@ -49,7 +48,7 @@ type balancer struct {
 // directory. For nginx, it is the inside of the block http.
 func startBalancer(t *testing.T, program, config string) balancer {
 	t.Helper()
-	binary := needPrograms(t, program)
+	needPrograms(t, program)
 	// No listener of this process may have had the address. A child that is just being forked would keep
 	// it open for a moment, and pass for the program.
 	free, err := local.FreeAddresses(1)
@@ -57,36 +56,7 @@ func startBalancer(t *testing.T, program, config string) balancer {
 		t.Fatal(err)
 	}
 	b := balancer{strings.Replace(free[0], "127.0.0.1:", "127.0.0.77:", 1), t.TempDir()}
-	file := filepath.Join(b.dir, "config")
-	args := []string{"-db", "-f", file}
-	if program == "nginx" {
-		args = []string{"-e", "stderr", "-c", file}
-		config = `daemon off; master_process off; pid DIR/pid; events {}
-http {
-	log_format ids '$status $http_request_id'; access_log DIR/access.log ids;
-	client_body_temp_path DIR/body; proxy_temp_path DIR/proxy;
-	fastcgi_temp_path DIR/fastcgi; uwsgi_temp_path DIR/uwsgi; scgi_temp_path DIR/scgi;
-` + config + "\n}"
-	}
-	if err := os.WriteFile(file, []byte(strings.NewReplacer("LISTEN", b.address, "DIR/", b.dir+"/").Replace(config)+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	p := &local.Process{Name: program, Binary: binary, Args: args, Log: filepath.Join(b.dir, "log")}
-	if err := p.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if p.Kill(); t.Failed() {
-			t.Logf("%s:\n%s", program, p.LogEnd())
-		}
-	})
-	harness.Await(t, program+" to listen", func() bool {
-		if !p.Runs() {
-			t.Fatal(program + " has ended")
-		}
-		conn, err := net.Dial("tcp", b.address)
-		return err == nil && conn.Close() == nil
-	})
+	balancers.Start(t, program, config, b.address, b.dir)
 	return b
 }
 
