@@ -223,7 +223,7 @@ func TestLateAdviceSparesTheFix(t *testing.T) {
 		f.change("cfg/defaults/timeout", "bad")
 		advice := f.advice(f.pipeline, "cfg/prod/api/", "")
 		f.put("cfg/defaults/timeout", "5s")
-		f.advisesNone(f.pipeline, "cfg/prod/api/", "written again")
+		f.advisesNone(f.pipeline, "cfg/prod/api/", "a later change has written the same keys")
 		f.run(advice[0], "", wire.ExitRevisionMismatch, `"cfg/defaults/timeout" was written again`)
 		f.run("get cfg/defaults/timeout", "", 0, "^5s")
 	})

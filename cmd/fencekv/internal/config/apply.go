@@ -24,7 +24,7 @@ func ApplyCommand(a *cli.App) *cobra.Command {
 		Use:   "apply TARGET  |  apply FILE|DIR|- PREFIX/  |  apply PLAN|-",
 		Short: "Write a file of configuration to the keys under a prefix",
 		Long: `Write configuration from files to the keys under a prefix, in one transaction.
-To see the changes first, run fencekv diff.
+The command diff shows the changes without making them.
 
 TARGET is a YAML file that names the files and their prefix. By default, apply
 then deletes the keys that the files lack, tries the change on one instance of

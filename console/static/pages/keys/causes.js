@@ -6,6 +6,14 @@ import { href } from "../../lib/router.js";
 import { byline, reasonOf } from "./parts.js";
 import { offerTreeUndo } from "./rollback.js";
 
+// Nodes keep their text, because scripts read the JSON.
+const PLAIN_REASONS = new Map([
+  ["the service is not known to have run for long with any keys",
+    "no earlier values are known to be good"],
+  ["its keys have been written again since", "a later change has written the same keys"],
+  ["no rollback takes back only that change", "a rollback would undo other changes, too"],
+]);
+
 export function causeTitle(cause) {
   const { found, prefix, consumers, partial, first } = cause;
   const crashed = countCrashed(cause);
@@ -42,7 +50,7 @@ export function causeDetails({ rights }, { found, suspects = [], undo = [], noUn
       h("p", found ? "Caused by this change of " : "Possibly caused by this change of ",
         folderLink(rights, change.prefix), ": ", reasonOf(change)),
       byline(change))),
-    noUndo && h("p", `No undo is advised, because ${noUndo}.`),
+    noUndo && h("p", `No undo is advised, because ${PLAIN_REASONS.get(noUndo) ?? noUndo}.`),
     denied && h("p", `To undo it, you need the right “write” on ${denied.prefix}.`),
   ];
 }
