@@ -160,7 +160,7 @@ func diffSaved(a *cli.App, cmd *cobra.Command, c *cli.Caller, args []string, f *
 	ctx := cmd.Context()
 	err := f.input.open(a, cmd, args, &f.Flags, &f.rollout)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("there is no saved plan %s\ndiff needs a target, a plan, a file and a prefix, or a version of a key such as app/web@v3", args[0])
+		return nil, fmt.Errorf("there is no file %s\ndiff needs a target, a plan, a file and a prefix, or a version of a key such as app/web@v3", args[0])
 	}
 	if err = cmp.Or(err, cli.RefuseFlags(cmd, "a saved plan", "out", "mode")); err != nil {
 		return nil, err

@@ -52,7 +52,9 @@ func (in *input) open(a *cli.App, cmd *cobra.Command, args []string, f *plans.Fl
 		in.source = source{name: in.target.Source, prefix: in.target.Prefix}
 		err = in.target.Fill(cmd, f, r)
 	case hasSource(cmd, args):
-		in.source, err = parseSource(cmd, args, f)
+		if in.source, err = parseSource(cmd, args, f); err != nil && len(args) == 2 {
+			err = cmp.Or(refuseSecondArgument(args[0]), err)
+		}
 	default:
 		in.saved, err = loadSaved(a, cmd, args[0])
 		if err == nil && in.saved.Strategy() != nil {
@@ -89,6 +91,19 @@ func (in *input) review(ctx context.Context, a *cli.App, c *cli.Caller, f *plans
 	ctx, hide := trees.ShowKeysRead(ctx, a, "checking the plan for "+in.prefix())
 	defer hide()
 	return in.saved.Review(ctx, c, f)
+}
+
+// refuseSecondArgument returns an error if the first of two arguments is a target.
+func refuseSecondArgument(first string) error {
+	target, _ := targets.Load(first) // its mistakes are reported once it is the only argument
+	if target == nil {
+		return nil
+	}
+	advice := "It names its own files and prefix. Run the command once for each target"
+	if target.ReadsStdin() {
+		advice = "It reads its values from standard input, so put < before their file"
+	}
+	return fmt.Errorf("%s is a target, and must be the only argument\n%s", term.Printable(first), advice)
 }
 
 // loadSaved reads the only argument of diff or apply, which must be a saved plan.

@@ -86,6 +86,11 @@ func (w Tree) WarnOfEncrypted(a *cli.App, args []string, f *Flags) (lines []stri
 		run := term.Mark(e.inDir || override >= 0, "leave it out here and ") + "run"
 		advice, command := "To use its values, run", ""
 		switch {
+		case f.Target != "" && isParsed && e.Path == "-":
+			if format != "" && format != e.given {
+				advice = "To use its values, add format: " + string(format) + " to the target, and run"
+			}
+			command = a.Flags.Repeat([]string{f.Target}, nil)
 		case f.Target != "" && isParsed: // a command without the target would also be without its rollout
 			advice = `To use its values, write "-" in its place in the target` + term.Mark(format != "", " with format: "+string(format)) + ", and run"
 			if e.inDir {
