@@ -27,6 +27,7 @@ class Hedge:
     1. After each twentieth of ttl, one more node gets a copy.
     2. A node whose copy has failed gets the next one after a short pause.
     3. A node that stays silent for a sixth of ttl gets another one, if the budget allows it.
+    4. Where requests get lost, an eighth is enough. Then a lock has time to use the whole budget.
     """
 
     kind: ClassVar[Kind] = Kind.URGENT
@@ -78,7 +79,7 @@ class Hedge:
             if endpoint := self._choose(self._list_due(due, widen_at, now)):
                 if endpoint not in due:
                     widen_at = now + self._widen_after()
-                due[endpoint] = now + self._overdue_after()
+                due[endpoint] = now + self._overdue_after(endpoint)
                 self._start(Copy(endpoint, self.kind, due[endpoint]))
                 continue
             _cancel.check()
@@ -159,8 +160,11 @@ class Hedge:
     def _widen_after(self) -> float:
         return min(max(self.ttl / 20, 0.1), 1)
 
-    def _overdue_after(self) -> float:
-        return min(max(self.ttl / 6, 0.25), self.caller.try_timeout)
+    def _overdue_after(self, endpoint: Endpoint) -> float:
+        seconds = max(self.ttl / 6, 0.25)
+        if self.caller.nodes.pool.way(endpoint).loses_requests():
+            seconds = min(seconds, max(self.ttl / 8, 1))
+        return min(seconds, self.caller.try_timeout)
 
     def _backoff(self) -> Iterator[float]:
         return backoff(min(self.ttl / 50, 0.1), min(self.ttl / 20, 1))
@@ -213,7 +217,7 @@ class PatientHedge(Hedge):
     def _widen_after(self) -> float:
         return _traffic.REPORT_COPY_AFTER
 
-    def _overdue_after(self) -> float:
+    def _overdue_after(self, endpoint: Endpoint) -> float:
         return _traffic.REPORT_COPY_AFTER
 
     def _backoff(self) -> Iterator[float]:

@@ -20,6 +20,7 @@ from ._traffic import Budget
 from ._transport import HANDSHAKE_POLL, Connection, Group, step_timeout
 
 _PROMPT = 1  # a new connection works if a node responds so many seconds after the dial
+_LOSSY_FOR = 60
 _MAX_IDLE = 64  # connections of one group
 _PATIENT_IDLE_TIMEOUT = 15  # a connection that several renewals have not needed is one too many
 _MAX_HANDSHAKES = 8
@@ -61,6 +62,7 @@ class Way:
         self._handshakes: dict[ssl.SSLSocket, float] = {}  # that tries have left, with their dials
         self._responded_at = -math.inf
         self._working_dial = -math.inf  # of the newest connection that has worked promptly
+        self._lossy_until = -math.inf
 
     def state(self, call: Call) -> State:
         if call.copy and call.copy.overtaken and not call.copy.wanted:
@@ -72,6 +74,10 @@ class Way:
     def is_silent(self, kind: Kind) -> bool:
         since = self._responded_at
         return any(copy.kind is kind and sent >= since for copy, sent in self._overdue())
+
+    def loses_requests(self) -> bool:
+        """Report whether silence has lately meant a lost request, and not a slow node."""
+        return time.monotonic() < self._lossy_until
 
     def admits_copy(self, kind: Kind) -> bool:
         return not self.is_silent(kind) or self._may_replace(kind)
@@ -103,6 +109,8 @@ class Way:
         """Note any response of a node. A prompt one on a new connection retires the silent ones."""
         self._responded_at = time.monotonic()
         if self._responded_at - connection.dialed_at > _PROMPT:
+            if copy and copy.paid:
+                self._lossy_until = -math.inf
             return
         self._working_dial = max(self._working_dial, connection.dialed_at)
         older = {each: sent for each, sent in self._overdue() if sent < connection.dialed_at}
@@ -110,6 +118,8 @@ class Way:
             each.overtaken = True
         if older:
             self._close_idle_since(max(older.values()), *self._idle.copy())
+        if copy and copy.paid:
+            self._lossy_until = self._responded_at + _LOSSY_FOR
         if copy:
             # A proxy also sends some replacements to its hung node. They would drain the budget.
             self._refund(copy, *older)
