@@ -131,10 +131,6 @@ func (w *world) runCase(t *testing.T, c testCase, d *driver, starts <-chan time.
 		if err == nil {
 			return
 		}
-		if isKnownToFail(t) {
-			t.Logf("known to fail: %v", err)
-			return
-		}
 		stall := d.stalls.longest(s.began)
 		if stall < harmlessStall || trials >= *maxTrials {
 			t.Errorf("%v\nThe machine's longest stall was %s.", err, stall)
