@@ -23,6 +23,7 @@ const (
 	slowAfter = 200 * time.Millisecond
 	// timeout leaves a resolver the time to pass a silent server for each of several search domains.
 	timeout  = time.Minute
+	maxFresh = 30 * time.Second // a pause of the process looks like a slow lookup
 	maxNames = 1024
 )
 
@@ -148,7 +149,7 @@ func (r *Resolver) ask(host string, n *name, q *query) {
 	}
 	n.good, n.removed = found, false
 	if took := time.Since(q.began); took >= slowAfter {
-		n.freshUntil = time.Now().Add(2 * took)
+		n.freshUntil = time.Now().Add(min(2*took, maxFresh))
 	}
 }
 

@@ -57,6 +57,26 @@ func TestResolve(t *testing.T) {
 	}
 }
 
+// If this fails, a process that was paused during a lookup ignores DNS for twice as long.
+func TestPauseKeepsNoAnswerFresh(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var asked atomic.Bool
+		r := New(func(context.Context, string) ([]string, error) {
+			if asked.Swap(true) {
+				return []string{"new"}, nil
+			}
+			time.Sleep(time.Hour)
+			return []string{"old"}, nil
+		})
+		for _, want := range []string{"old", "new"} {
+			if found, err := r.Resolve(t.Context(), "kv.test", Never); err != nil || found[0] != want {
+				t.Errorf("got %q and %v, want %q", found, err, want)
+			}
+			time.Sleep(30 * time.Second)
+		}
+	})
+}
+
 // If this fails, tracers lose the lookup, and doctor takes a slow DNS for a dead node.
 func TestResolveIsTraced(t *testing.T) {
 	var seen string
