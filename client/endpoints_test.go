@@ -145,7 +145,6 @@ func TestBadLeaderAddress(t *testing.T) {
 						t.Errorf("%s: the other cluster got %s", name, m.path)
 					}
 				}
-				<-time.After(client.DefaultTimeout)                                  // it tries that address in the background
 				if wrote := len(n.mutationsTo("/")) > 0; wrote && c.Leader() != "" { // reads never try it
 					t.Errorf("%s, %s: the client goes to that address again", fault, name)
 				}

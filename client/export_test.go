@@ -22,8 +22,12 @@ func (c *Client) StepWallClock(at time.Time, step time.Duration) {
 	}
 }
 
-// Leader returns the endpoint of the leader that c has learned, or an empty string.
+// Leader returns the endpoint of the leader that c has learned, or an empty string. It first lets c finish
+// trying that address.
 func (c *Client) Leader() string {
+	for c.leaderProbe.isRunning() {
+		<-time.After(time.Millisecond)
+	}
 	c.endpoints.mu.Lock()
 	defer c.endpoints.mu.Unlock()
 	return c.endpoints.leader.url

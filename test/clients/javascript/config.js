@@ -1,7 +1,7 @@
 // If these fail, a config breaks in ways that only JavaScript has. TestConfig has the shared cases.
 
 import assert from "node:assert/strict";
-import { fails, other, problem, setUp, until } from "./driver.js";
+import { fails, other, setUp, until } from "./driver.js";
 
 export default {
   async "a config checks its arguments"() {
@@ -16,22 +16,6 @@ export default {
     const stop = new AbortController();
     stop.abort(new Error("enough"));
     await assert.rejects(kv.config(`${key}/`, { signal: stop.signal }), /enough/);
-  },
-
-  async "a config says that rollouts can't see it, and retries soon"({ signal }) {
-    const { kv, gate, key } = await setUp();
-    await other.put(`${key}/n`, "1");
-    await gate.faults({ match: "POST /v1/acquire", ...problem(403, "forbidden"), times: -1 });
-    const errors = [];
-    await kv.config(`${key}/`, { onError: (error) => errors.push(error), signal });
-    await until(() => errors.at(-1)?.code === "forbidden");
-    assert.match(errors.at(-1).message, /^rollouts can't see this program, so .*It failed/);
-
-    const unexported = "./node_modules/fencekv/lib/register.js";
-    const { refusalPauseMs } = await import(unexported);
-    for (const isReport of [false, true]) {
-      assert.ok(1.5 * refusalPauseMs("forbidden", 100, isReport) < 28_000);
-    }
   },
 
   async "onChange refuses a value, and closes its config"({ signal }) {

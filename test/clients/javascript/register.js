@@ -68,6 +68,22 @@ export default {
     await registration.close();
   },
 
+  async "a config says that rollouts can't see it, and retries soon"({ signal }) {
+    const { kv, gate, key } = await setUp();
+    await other.put(`${key}/n`, "1");
+    await gate.faults({ match: "POST /v1/acquire", ...problem(403, "forbidden"), times: -1 });
+    const errors = [];
+    await kv.config(`${key}/`, { onError: (error) => errors.push(error), signal });
+    await until(() => errors.at(-1)?.code === "forbidden");
+    assert.match(errors.at(-1).message, /^rollouts can't see this program, so .*It failed/);
+
+    const unexported = "./node_modules/fencekv/lib/register.js";
+    const { refusalPauseMs } = await import(unexported);
+    for (const isReport of [false, true]) {
+      assert.ok(1.5 * refusalPauseMs("forbidden", 100, isReport) < 28_000);
+    }
+  },
+
   async "servers stay in the list until they are back in a new cluster"({ signal }) {
     const { kv, gate, key } = await setUp(PATIENT);
     const [prefix, newer] = [`${key}/`, await startCluster()];
