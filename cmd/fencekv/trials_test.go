@@ -132,7 +132,7 @@ func TestServiceWithoutConsumers(t *testing.T) {
 		for _, stop := range web {
 			stop()
 		}
-		j.ends(wire.ExitRollout, "(?s)3 places without a successor.*the old values are back")
+		j.ends(wire.ExitRollout, "(?s)a replacement of 3 consumers.*the old values are back")
 		c.launch("apply - app/ --rollout", change).ends(0, "warning: no consumer has tried app/web/a\nrolled out: 1 of 1")
 	})
 }

@@ -48,7 +48,7 @@ func (f follower) describe(state *fsm.State) wire.UnseenConsumer {
 	if person != nil || f.principal == fsm.Anonymous { // neither can be granted the right
 		c.Advice = fmt.Sprintf("If this is a service, give it its own principal, with the right rollout on %q. This needs the access right.", folderOf(f.home))
 	} else {
-		c.Advice = "If this is a service, somebody with the right access can let it report:"
+		c.Advice = "If this is a service, somebody with the access right can let it report:"
 		c.Command = shell.Command("fencekv access grant %s %s rollout", f.principal, folderOf(f.home))
 	}
 	return c

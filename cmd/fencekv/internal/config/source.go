@@ -70,6 +70,9 @@ func (s source) review(ctx context.Context, a *cli.App, c *cli.Caller, f *plans.
 			cli.NoteCauses(a, warnings)
 		}
 	}()
+	if err == nil && f.Target != "" && len(warnings) > 0 {
+		err = errors.New("a target stores no file that SOPS has encrypted\nDecrypt it with sops exec-file. Nothing was changed")
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -48,6 +48,9 @@ func (r *Flags) resume(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.
 		return err
 	}
 	if len(now.Changes) == 0 {
+		if r.HasTarget() && f.HasNotes(a) {
+			cli.Notef(a, "The last change has not finished rolling out, so this run continues to watch it\n")
+		}
 		return r.Run(ctx, a, c, now, token, f)
 	}
 	since, err := trees.ReadChanges(ctx, c.Client, p.Have.Prefix, 0, client.AfterRevision(p.Have.Revision))

@@ -41,14 +41,14 @@ func countUnfilled(s *wire.RolloutStatus) int {
 	return int(s.Stages.Trials.Unfilled)
 }
 
-// describeUnfilled returns a text such as ", 1 place without a successor (web1)", or "".
+// describeUnfilled returns a text such as ", waiting for a replacement of 1 consumer (web1)", or "".
 func describeUnfilled(s *wire.RolloutStatus) string {
 	n := countUnfilled(s)
 	if n == 0 {
 		return ""
 	}
 	name := term.Printable(s.Stages.Trials.UnfilledFor)
-	return fmt.Sprintf(", %s without a successor%s", term.CountOf(n, "place"), term.Mark(name != "", " ("+name+")"))
+	return fmt.Sprintf(", waiting for a replacement of %s%s", term.CountOf(n, "consumer"), term.Mark(name != "", " ("+name+")"))
 }
 
 // silentEndError is the failure of a rollout whose consumers have ended without saying why.
@@ -128,7 +128,7 @@ func (p *pipeline) adviseEnds(failure error) string {
 	if short, ok := errors.AsType[shortLivedError](failure); ok {
 		advice := "Find out why it stopped: the new values may make a liveness probe fail"
 		if bake := max(time.Second, (short.longest / 2).Truncate(time.Second)); short.longest > 0 && bake < p.bake {
-			advice += p.adviseLine("Only if its processes are recycled that soon with the old values too", "bake: "+bake.String())
+			advice += p.adviseLine("If you restart its processes that often on purpose", "bake: "+bake.String())
 		}
 		return advice
 	}

@@ -67,7 +67,7 @@ func (r *Flags) DropsStages() bool { return r.On && r.flags.Changed("stages") &&
 // Describe returns the strategy in effect, for people.
 func (r *Flags) Describe() string {
 	if !r.On {
-		return "no rollout: all instances get the change at once, and nothing undoes it"
+		return "no rollout: the keys are written without stages, and without watching"
 	}
 	parts := []string{"rollout to all at once"}
 	if len(r.stages) > 0 {

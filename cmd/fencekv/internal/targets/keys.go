@@ -41,7 +41,7 @@ var expected = map[string]string{
 	"bool":        "true or false",
 	"int":         "a whole number",
 	"duration":    "a time with its unit, such as 90s or 5m",
-	"string":      "one text, in quotes if it looks like a number",
+	"string":      "a text that is not empty. Put a number in quotes",
 	"stringArray": "a list of texts, such as [a, b]",
 	"stringSlice": "a list such as [each, 25%], or [] for none",
 }
