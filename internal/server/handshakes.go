@@ -30,8 +30,8 @@ const (
 	pausePerStall = 2
 	// maxOwed limits how long a stall is remembered.
 	maxOwed = 10 * maxPause
-	// maxOverdue limits how many overdue turns begin at once, and so how long Raft can wait behind them.
-	maxOverdue = 25 * maxPause
+	// maxOverdue limits how many overdue turns are under way, and so how long Raft can wait behind them.
+	maxOverdue = 20 * maxPause
 )
 
 var (
@@ -171,7 +171,7 @@ func (h *handshakes) pause(stalled time.Duration) {
 // startTurns gives the idle processors to waiting hellos, and begins the turns that are overdue. It needs h.mu.
 func (h *handshakes) startTurns() {
 	now := time.Now()
-	for h.queue.waiting > 0 {
+	for h.queue.waiting > 0 && -h.idle < int(maxOverdue/h.interval) {
 		overdue := now.Sub(h.due)
 		if h.idle <= 0 && overdue < 0 {
 			h.startTurnsAfter(-overdue)

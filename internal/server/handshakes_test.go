@@ -134,6 +134,20 @@ func TestHandshakesKeepTheirFloor(t *testing.T) {
 	})
 }
 
+// If this fails, handshakes pile up in front of Raft on a node that can't afford their floor.
+func TestOverdueHandshakesAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newHandshakeWorld(1, true)
+		w.stall = time.Second
+		served, stop := w.flood(time.Millisecond, time.Minute, func(int) origin { return host(0) })
+		defer stop()
+		time.Sleep(2 * w.stall)
+		if n := served.Load(); n != 21 {
+			t.Errorf("%d handshakes were under way at once, want one and 20 overdue ones", n)
+		}
+	})
+}
+
 // If this fails, a fleet that reconnects keeps out a probe, a proxy or a single client.
 func TestHandshakesAreFair(t *testing.T) {
 	proxy := origin{network: host(5000).network, isProxy: true}

@@ -20,6 +20,7 @@ const (
 	clockTolerance = time.Minute
 	// A renewal that meets the wrong clock loses its lock, so a node looks for a jump of its own often.
 	lookForJumpEvery   = 100 * time.Millisecond
+	askClockLimit      = time.Second // for which a hung voter can hold up the comparison
 	compareClocksEvery = 10 * time.Second
 	maxHandOverPause   = 10 * time.Minute
 )
@@ -125,7 +126,7 @@ func (c *Clocks) offsetOf(s raftfix.Server, origin time.Time) *time.Duration {
 		return new(time.Duration)
 	}
 	asked := c.Elapsed()
-	theirs, err := askClock(c.Life.Ctx, c.Peers, s)
+	theirs, err := askClock(c.Life.Ctx, c.Peers, s, askClockLimit)
 	if err != nil || c.Elapsed()-asked > clockTolerance/2 { // this process was paused
 		return nil
 	}
@@ -147,8 +148,8 @@ func findAgreeing(voters []raftfix.Server, offsets map[raftfix.Server]time.Durat
 }
 
 // askClock returns the wall clock of another member.
-func askClock(ctx context.Context, peers *roster.Peers, s raftfix.Server) (time.Time, error) {
-	ctx, cancel := context.WithTimeout(ctx, roster.PresenceLimit)
+func askClock(ctx context.Context, peers *roster.Peers, s raftfix.Server, limit time.Duration) (time.Time, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	ms, err := peers.AskNumber(ctx, s, roster.MethodClock)
 	return time.UnixMilli(int64(ms)), err

@@ -57,7 +57,7 @@ func (e *Expirer) clockAgrees(ctx context.Context) bool {
 		if s.ID == e.Members.Self {
 			return true
 		}
-		theirs, err := askClock(ctx, e.Peers, s)
+		theirs, err := askClock(ctx, e.Peers, s, roster.PresenceLimit)
 		return err == nil && e.Wall().Sub(theirs).Abs() <= maxSkew
 	})
 	return most
