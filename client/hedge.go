@@ -13,6 +13,7 @@ import (
 //  1. After each hedgeAfter, one more node gets a copy.
 //  2. A node whose copy has failed gets the next one after a short pause.
 //  3. A node that stays silent for repeatAfter gets another one, over a new connection if the budget has one.
+//  4. At a lossy target, the first copies follow each other quickly, see way_lossy.go.
 //
 // The first copy that the store decides on counts, and later calls go to its node. test/clients/contract
 // holds every client to this.
@@ -24,11 +25,22 @@ func (l *Lease) hedgeAfter() time.Duration {
 	return min(max(l.ttl/20, 100*time.Millisecond), time.Second)
 }
 
-func (l *Lease) repeatAfter() time.Duration {
+// repeatAfter returns when node gets its next copy, if the renewal has had so many tries.
+func (l *Lease) repeatAfter(node target, tries int) time.Duration {
 	if l.traffic == patient { // when all others have had a copy
 		return reportHedgeAfter * time.Duration(len(l.client.endpoints.all()))
 	}
-	return max(l.ttl/6, 250*time.Millisecond)
+	usual := max(l.ttl/6, 250*time.Millisecond)
+	if tries <= quickCopies && l.client.ways.at(node).shared.losses.isLossy() {
+		return min(usual, quickCopyAfter)
+	}
+	return usual
+}
+
+// renewalCopy is one try of a hedged renewal.
+type renewalCopy struct {
+	node target
+	sent time.Time
 }
 
 // hedge waits for first, a renewal that went to node at sent, and sends copies meanwhile. It returns when the
@@ -38,19 +50,22 @@ func (l *Lease) repeatAfter() time.Duration {
 // add to the load.
 func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent time.Time, first func() error) error {
 	type ending struct {
-		node target
-		err  error
+		*renewalCopy
+		err error
 	}
 	ended, over := make(chan ending), make(chan struct{})
 	defer close(over)
-	open := 0
+	var open []*renewalCopy // the oldest is first
+	tries := 0
 	due := map[target]time.Time{} // when the nodes that have had a copy get the next one
 	start := func(node target, sent time.Time, try func() error) {
-		open++
-		due[node] = sent.Add(l.repeatAfter())
+		own := &renewalCopy{node, sent}
+		open = append(open, own)
+		tries++
+		due[node] = sent.Add(l.repeatAfter(node, tries))
 		go func() {
 			select {
-			case ended <- ending{node, try()}:
+			case ended <- ending{own, try()}:
 			case <-over:
 			}
 		}()
@@ -76,7 +91,13 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 			if e.err == nil && e.node != node {
 				l.moveOn(node, e.node)
 			}
-			if open--; e.err == nil || leaseEnded(e.err) || open == 0 {
+			index := slices.Index(open, e.renewalCopy)
+			if e.err == nil && l.traffic == urgent {
+				overtook := slices.ContainsFunc(open[:index], func(c *renewalCopy) bool { return c.node == e.node })
+				l.client.ways.at(e.node).shared.losses.noteResponse(e.sent, overtook)
+			}
+			open = slices.Delete(open, index, index+1)
+			if e.err == nil || leaseEnded(e.err) || len(open) == 0 {
 				return e.err
 			}
 			due[e.node] = time.Now().Add(nextPause(pause, e.err))

@@ -97,6 +97,7 @@ func (r *httpRequest) end(response *http.Response, timedOut bool) (sent bool) {
 	w.all.mu.Lock()
 	defer w.all.mu.Unlock()
 	delete(r.pool.lingering, r)
+	delete(w.urgent.paid, r)
 	if r.traffic == urgent && r.phase == requestSent {
 		w.urgent.end(isFromNode(response))
 	}

@@ -33,7 +33,8 @@ const (
 type way struct {
 	all      *ways
 	target   target
-	reserved bool // it carries only renewals, see reserved.go
+	reserved bool       // it carries only renewals, see reserved.go
+	losses   *lossiness // shared by both ways to the target
 
 	// Guarded by all.mu.
 	link, nextLink *upgrade  // the one in use, and the newest replacement under way; both may be nil
@@ -51,6 +52,7 @@ type ways struct {
 	to            map[target]wayPair
 	budget        connectionBudget
 	patientBudget connectionBudget
+	allowance     connectionBudget // for lossy targets
 }
 
 type wayPair struct{ shared, reserved *way }
@@ -59,6 +61,7 @@ func newWays(c *Client) *ways {
 	return &ways{
 		client: c, to: map[target]wayPair{},
 		budget: connectionBudget{size: budgetSize}, patientBudget: connectionBudget{size: patientBudgetSize},
+		allowance: connectionBudget{size: quickCopies},
 	}
 }
 
@@ -68,10 +71,11 @@ func (all *ways) at(t target) wayPair {
 	defer all.mu.Unlock()
 	pair, known := all.to[t]
 	if !known {
-		urgent := new(openRequests)
-		pair.shared = &way{all: all, target: t, urgent: urgent, pool: newHTTPPool()}
+		losses := new(lossiness)
+		urgent := &openRequests{paid: map[*httpRequest]bool{}}
+		pair.shared = &way{all: all, target: t, losses: losses, urgent: urgent, pool: newHTTPPool()}
 		pair.shared.pool.borrowed = !all.client.ownsTransport
-		pair.reserved = &way{all: all, target: t, urgent: urgent, pool: newHTTPPool(), reserved: true}
+		pair.reserved = &way{all: all, target: t, losses: losses, urgent: urgent, pool: newHTTPPool(), reserved: true}
 		all.to[t] = pair
 	}
 	return pair
@@ -118,6 +122,11 @@ func (w *way) isConnected() bool {
 func (w *way) spend(t traffic, leave int) *payment {
 	if t.follows() {
 		return w.all.patientBudget.spend(leave)
+	}
+	if t == urgent && w.losses.isLossy() {
+		if paid := w.all.allowance.spend(0); paid != nil {
+			return paid
+		}
 	}
 	return w.all.budget.spend(leave)
 }

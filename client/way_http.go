@@ -15,7 +15,8 @@ import (
 // openRequests counts the urgent requests and their handshakes that have reached a target, over either way.
 type openRequests struct {
 	count int
-	since time.Time // when the first one after a node's last response began; zero if there is none
+	since time.Time             // when the first one after a node's last response began; zero if there is none
+	paid  map[*httpRequest]bool // those under way whose connection has come from a budget
 }
 
 func (o *openRequests) begin() {
@@ -32,8 +33,14 @@ func (o *openRequests) end(served bool) {
 	}
 }
 
-func (o *openRequests) areOverdue() bool {
-	return !o.since.IsZero() && time.Since(o.since) >= slowAfter
+// refundBefore refunds the requests that still hang after a later one's prompt response. A proxy also sends some
+// replacements to its frozen node.
+func (o *openRequests) refundBefore(began time.Time) {
+	for r := range o.paid {
+		if r.began.Before(began) {
+			r.paid.refund()
+		}
+	}
 }
 
 // beginRequest chooses the pool for a request. It returns errSlow if the budget holds the request back.
@@ -52,6 +59,9 @@ func (w *way) beginRequest(ctx context.Context, t traffic) (*httpRequest, error)
 			return nil, errSlow
 		}
 	}
+	if t == urgent && r.paid != nil {
+		w.urgent.paid[r] = true
+	}
 	r.pool.usedAt, r.pool.hasSpare = r.began, false
 	r.responses = r.pool.responses
 	return r, nil
@@ -62,7 +72,7 @@ func (w *way) beginRequest(ctx context.Context, t traffic) (*httpRequest, error)
 // close them would also end the handshakes that later calls could use.
 func (w *way) noteFault(err error) {
 	w.all.mu.Lock()
-	pool, slow := w.pool, w.urgent.areOverdue()
+	pool, slow := w.pool, w.isOverdue()
 	w.all.mu.Unlock()
 	if !slow && !errors.Is(err, context.DeadlineExceeded) {
 		pool.closeIdle()
@@ -89,7 +99,7 @@ func (w *way) isCold() bool {
 // httpState returns the state for a kind of traffic. Only urgent requests don't wait for a timeout as the sign of
 // silence. It never returns wayClosed or wayOpening, because a pool that works dials by itself.
 func (w *way) httpState(t traffic) wayState {
-	overdue := t == urgent && w.urgent.areOverdue()
+	overdue := t == urgent && w.isOverdue()
 	switch {
 	case !overdue && !w.pool.lostCall:
 		return wayWorking
@@ -97,6 +107,15 @@ func (w *way) httpState(t traffic) wayState {
 		return wayReplacing
 	}
 	return waySilent
+}
+
+// isOverdue reports whether urgent requests have had no response for too long.
+func (w *way) isOverdue() bool {
+	limit := slowAfter
+	if w.losses.isLossy() {
+		limit = quickCopyAfter
+	}
+	return !w.urgent.since.IsZero() && time.Since(w.urgent.since) >= limit
 }
 
 // choosePool returns the pool for a request while the way is silent, or nil if the request must not be sent.
@@ -118,7 +137,7 @@ func (w *way) choosePool(t traffic) (*httpPool, *payment) {
 		w.nextPool.sharedUntil = time.Now().Add(minSilence)
 		return w.nextPool, paid
 	}
-	if t == urgent && w.urgent.areOverdue() && !w.pool.multiplexed { // it would need a new connection
+	if t == urgent && w.isOverdue() && !w.pool.multiplexed { // it would need a new connection
 		return nil, nil
 	}
 	return w.pool, nil
@@ -133,8 +152,14 @@ func (w *way) noteResponse(r *httpRequest, response *http.Response) {
 		p.hasSpare = !response.Close
 		return
 	}
+	if r.traffic == urgent {
+		w.losses.noteResponse(r.began, false)
+	}
 	if p.answeredAt.Sub(r.began) < slowAfter {
 		r.paid.refund()
+		if r.traffic == urgent {
+			w.urgent.refundBefore(r.began)
+		}
 	}
 	if p == w.nextPool {
 		w.pool, w.nextPool = p, w.pool

@@ -163,6 +163,19 @@ func TestSilentConnections(t *testing.T) {
 			}
 			s.must(context.Cause(lease.Context()))
 		}},
+		{"a lock is kept while a proxy loses most renewals", plainHTTP, 1, func(s *site) {
+			lease := s.lock(faults{})
+			serve := s.faultsAt("n1").node
+			var renewals atomic.Int64
+			s.set(faults{node: func(r *http.Request) (*http.Response, error) {
+				if strings.HasPrefix(r.URL.Path, wire.RouteRenew) && renewals.Add(1)%7 != 2 {
+					<-time.After(never)
+				}
+				return serve(r)
+			}})
+			<-time.After(90 * time.Second)
+			s.must(context.Cause(lease.Context()))
+		}},
 		{"idle siblings are retired", allProtocols, 1, func(s *site) {
 			s.set(faults{node: respondsAfter(100 * time.Millisecond)})
 			s.burst(8)
