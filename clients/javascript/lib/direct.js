@@ -6,6 +6,7 @@ import { encode, present } from "./encoding.js";
 import { invalid } from "./errors.js";
 import { sendBlocking } from "./exit.js";
 import { FILE_POLL_MS, Files, FileWaiters, noFileError } from "./files.js";
+import { verifiesPeer } from "./lookups.js";
 import { Bun, Deno, process, RESENDS_SILENTLY } from "./runtime.js";
 import { onAbort, sleep, Stopwatch } from "./time.js";
 
@@ -54,7 +55,9 @@ export class DirectHttp {
     if (!runtime) await loadRuntime();
     const http = url.protocol === "https:" ? runtime.https : runtime.http;
     const resolving = this.#lookups && { lookup: this.#lookups.optionFor(url, address), address };
-    const options = { ...this.#optionsFor(url, undefined, { method, headers }), ...resolving };
+    // Without last good addresses, only this lets one of a name's addresses outlast a DNS failure.
+    const fixed = verifiesPeer(url.protocol) ? undefined : address;
+    const options = { ...this.#optionsFor(url, fixed, { method, headers }), ...resolving };
     const agents = (this.#agents[url.protocol] ??= newAgents(http, this.#dialer));
     const choose = () => this.#choose(agents, lane, options, exchange.traffic?.patient);
     let agent;

@@ -1,6 +1,7 @@
 // Requests that must get through soon, and may arrive twice. client/hedge.go has the same rules.
 
 import { sleep, sleepUnless, until } from "./time.js";
+import { QUICK_COPIES, QUICK_COPY_MS } from "./traffic.js";
 
 // Sends copies of a request while its first attempt stays under way, because that may only be slow:
 //
@@ -8,6 +9,7 @@ import { sleep, sleepUnless, until } from "./time.js";
 // 2. A node whose copy has failed gets the next one after a short pause.
 // 3. A node that stays silent for slowMs gets another one, over a new connection. Patient
 //    traffic does that only if there is no other endpoint.
+// 4. At a lossy endpoint, the first urgent copies follow each other quickly.
 //
 // The pacer may hold back each of these. After all copies have failed, it waits for `pause`.
 // Returns the first answer. Throws an error for which isFinal is true, or the reason of the signal.
@@ -26,6 +28,7 @@ async function raceCopies(endpoints, pacer, attempt, { traffic, pace, isFinal, s
   const ended = [];
   const race = {};
   let [underWay, failures, widenAt, wake] = [0, 0, 0, new AbortController()];
+  let tries = 0;
   let lookUpAt = Infinity;
   const dueAt = (endpoint) =>
     Math.max(due.get(endpoint) ?? widenAt, pacer.readyAt(endpoint, traffic));
@@ -62,7 +65,9 @@ async function raceCopies(endpoints, pacer, attempt, { traffic, pace, isFinal, s
       lookUpAt = now + pace.widenMs;
     }
     if (!due.has(endpoint)) widenAt = now + pace.widenMs;
-    const slowAt = now + pace.slowMs;
+    tries++;
+    const isQuick = tries <= QUICK_COPIES && !traffic.patient && pacer.isLossy(endpoint);
+    const slowAt = now + (isQuick ? Math.min(pace.slowMs, QUICK_COPY_MS) : pace.slowMs);
     due.set(endpoint, traffic.patient && endpoints.several ? Infinity : slowAt);
     underWay++;
     const ticket = { race, slowAt };

@@ -36,8 +36,7 @@ export class Lookups {
     this.#hosts.set(hostname, host);
     if (host.good && until(host.freshUntil) > 0) return host.good;
     const { slowAt, ended, answer } = (host.underWay ??= this.#begin(hostname, host));
-    const isVerified = protocol === "https:" && process.env.NODE_TLS_REJECT_UNAUTHORIZED !== "0";
-    if (!isVerified) return answer;
+    if (!verifiesPeer(protocol)) return answer;
     await sleep(until(slowAt), ended);
     return host.good ?? answer;
   }
@@ -84,4 +83,9 @@ export class Lookups {
     });
     return { slowAt: began + SLOW_LOOKUP_MS, ended: ended.signal, answer };
   }
+}
+
+/** @param {string} protocol @returns {boolean} */
+export function verifiesPeer(protocol) {
+  return protocol === "https:" && process.env.NODE_TLS_REJECT_UNAUTHORIZED !== "0";
 }

@@ -4,7 +4,7 @@
 import { failedToConnect, isSilence, skipError } from "./errors.js";
 import { Budget, Replacements } from "./replacements.js";
 import { sleepUnless, until } from "./time.js";
-import { LINGER_MS, SILENCE_PAUSES_MS } from "./traffic.js";
+import { BUDGET_TOKENS, LINGER_MS, QUICK_COPIES, SILENCE_PAUSES_MS } from "./traffic.js";
 
 const MAX_LINGERING = 16; // requests. Each holds a file
 
@@ -19,9 +19,9 @@ class Target {
   /** @type {Set<{exchange: any, slowAt: number}>} */
   unanswered = new Set(); // the open copies of hedged requests since the last response
 
-  /** @param {Budget} budget */
-  constructor(budget) {
-    this.replacements = new Replacements(budget);
+  /** @param {Budget} budget @param {Budget} allowance */
+  constructor(budget, allowance) {
+    this.replacements = new Replacements(budget, allowance);
   }
 
   // A dial that hangs costs the node nothing, so urgent traffic doesn't count it.
@@ -42,7 +42,8 @@ export class Pacer {
   #turns = 0;
   #pauses = 0; // of the backoff, since the last patient success
   #pauseEnd = 0;
-  #budget = new Budget(() => this.notify());
+  #budget = new Budget(BUDGET_TOKENS, () => this.notify());
+  #allowance = new Budget(QUICK_COPIES, () => this.notify()); // for lossy endpoints
   #lingering = 0;
   #changed = new AbortController();
 
@@ -88,7 +89,12 @@ export class Pacer {
     const backoffEnd = this.#backoffEnd(endpoint, traffic);
     if (!this.#target(endpoint).isSlow(traffic.patient)) return backoffEnd;
     if (traffic.patient && this.#endpoints.several) return Infinity;
-    return Math.max(backoffEnd, this.#budget.tokenAt());
+    return Math.max(backoffEnd, this.#budgetAt(endpoint, traffic).tokenAt());
+  }
+
+  /** @param {object} endpoint @returns {boolean} */
+  isLossy(endpoint) {
+    return this.#target(endpoint).replacements.isLossy;
   }
 
   /**
@@ -98,7 +104,8 @@ export class Pacer {
    */
   beginCopy(endpoint, traffic, ticket) {
     this.#takeTurn(endpoint, traffic);
-    if (this.#target(endpoint).isSlow(traffic.patient)) this.#budget.pay(ticket);
+    const isSlow = this.#target(endpoint).isSlow(traffic.patient);
+    if (isSlow) this.#budgetAt(endpoint, traffic).pay(ticket);
   }
 
   /**
@@ -115,8 +122,8 @@ export class Pacer {
     if (slowAt) target.unanswered.add(copy);
     exchange.traffic = traffic;
     // The only endpoint may be a load balancer, where another connection gets another node.
-    exchange.mayConnectAgain = () =>
-      !traffic || ticket.paid || (!this.#endpoints.several && this.#budget.pay(ticket));
+    exchange.mayConnectAgain = () => !traffic || Boolean(ticket.paid) ||
+      (!this.#endpoints.several && this.#budgetAt(endpoint, traffic).pay(ticket));
     // The signal of an ordinary call may be the program's own timeout.
     const isOrdinary = !traffic && lane !== "wait";
     const isCanceled = () => !isOrdinary && signal?.aborted;
@@ -132,7 +139,7 @@ export class Pacer {
         if (this.#target(this.#endpoints.current).silence) this.#endpoints.current = endpoint;
       },
       failed: (/** @type {any} */ error) => {
-        if (!exchange.reached || failedToConnect(error.cause)) this.#budget.refund(ticket);
+        if (!exchange.reached || failedToConnect(error.cause)) ticket.paid?.refund(ticket);
         if (!traffic?.patient || signal?.aborted || target.responses !== responses) return;
         if (isSilence(error)) target.silence = error;
       },
@@ -188,13 +195,18 @@ export class Pacer {
     this.notify(); // it is the turn of another endpoint
   }
 
+  /** @param {object} endpoint @param {PacedTraffic} traffic */
+  #budgetAt(endpoint, { patient }) {
+    return this.#target(endpoint).replacements.budgetFor(patient);
+  }
+
   #all() {
     return this.#endpoints.untried(new Set()).map((endpoint) => this.#target(endpoint));
   }
 
   /** @param {object} endpoint */
   #target(endpoint) {
-    const target = this.#targets.get(endpoint) ?? new Target(this.#budget);
+    const target = this.#targets.get(endpoint) ?? new Target(this.#budget, this.#allowance);
     this.#targets.set(endpoint, target);
     return target;
   }

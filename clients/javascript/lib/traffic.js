@@ -26,6 +26,11 @@ export const TOKEN_MS = 15_000; // until the budget has one more
 export const QUICK_MS = 1000; // a node that responds so soon is not overloaded
 export const LINGER_MS = 20_000; // of a request or a handshake that nobody waits for
 
+// An endpoint is lossy after a copy has quickly overtaken an earlier one there.
+export const LOSSY_MS = 60_000;
+export const QUICK_COPY_MS = 400; // between its copies. A response that takes so long ends that
+export const QUICK_COPIES = 6; // for one request, and the tokens of the allowance
+
 export const REPORT_TTL_MS = 15_000;
 export const REPORT_PASSES_MS = [7000, 13_500]; // before a report is overdue, and before it expires
 

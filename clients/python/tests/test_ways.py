@@ -21,7 +21,6 @@ from fencekv._call import Answer, Call, Copy, Kind
 from fencekv._cancel import Cancelled, Scope
 from fencekv._failure import Failure, Skipped
 from fencekv._files import Lane
-from fencekv._hedge import Hedge
 from fencekv._names import Names
 from fencekv._way import State
 from support import PATIENCE, in_thread, wait_for
@@ -89,7 +88,6 @@ class Ways(Simulated):
     def open_client(self, scheme: str) -> None:
         kv = fencekv.Client(f"{scheme}://kv.test:{self.listener.getsockname()[1]}")
         self.addCleanup(kv.close)
-        self.caller = kv._caller
         self.nodes = kv._caller.nodes
         self.endpoint = self.nodes.current
         self.way = self.nodes.pool.way(self.endpoint)
@@ -181,15 +179,10 @@ class Ways(Simulated):
         self.assert_tokens(3)
         self.assertIs(self.read().sock, idle)
 
-    def test_copies_come_sooner_only_while_replacements_are_prompt(self) -> None:
-        hedge = Hedge(self.caller, 15, mock.Mock(), bool, bool)
-        for takes, then, want in (0, 0, 1.875), (1.1, 0, 2.5), (0, 60, 2.5):
-            self.hang()
-            replacement = self.renew()
-            self.now += takes
-            replacement.respond()
-            self.now += then
-            self.assertEqual(hedge._overdue_after(self.endpoint), want)
+    def test_success_on_an_old_connection_refunds_those_that_hang(self) -> None:
+        hung = [self.hang().call.copy for _ in range(3)]
+        self.way.note_success(mock.Mock(endpoint=self.endpoint, reached_at=self.now), hung)
+        self.assert_tokens(4)
 
     def test_response_of_a_proxy_proves_nothing(self) -> None:
         self.hang()

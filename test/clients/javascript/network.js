@@ -185,6 +185,15 @@ const cases = {
     assert.ok(!(await reconnects(network, kv, { afterMs: 1, code: "EAI_AGAIN" })));
   },
 
+  async "the addresses that became endpoints outlast DNS without TLS"(network) {
+    network.record.others = ["127.0.0.2"];
+    const kv = await withIdle(1, ["http://kv.test"]);
+    network.forget();
+    assert.ok(await succeedsWithin(kv, 4000));
+    assert.ok(await reconnects(network, kv, { afterMs: 1, code: "EAI_AGAIN" }));
+    assert.ok(await reconnects(network, kv, HUNG));
+  },
+
   async "an old address needs verified TLS"(network) {
     const plain = await withIdle(1, ["http://kv.test"]);
     const unverified = await withIdle(1, ["https://kv.test"]);

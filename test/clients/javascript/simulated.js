@@ -47,7 +47,7 @@ export class Network {
   arrivals = [];
   /** @type {(arrival: Arrival) => Reply} */
   reply = () => ({ afterMs: 10 });
-  /** @type {{afterMs: number, address?: string, code?: string}} */
+  /** @type {{afterMs: number, address?: string, others?: string[], code?: string}} */
   record = { afterMs: 1, address: "127.0.0.1" };
   lookups = 0;
 
@@ -57,10 +57,11 @@ export class Network {
       Agent.prototype.createConnection = (options) => new Socket(this, options);
     }
     dns.lookup = (_name, _options, done) => {
-      const { afterMs, address, code } = this.record;
+      const { afterMs, address, others = [], code } = this.record;
       const error = code && Object.assign(new Error(code), { code, syscall: "getaddrinfo" });
       this.lookups++;
-      setTimeout(() => done(error, [{ address, family: 4 }]), afterMs);
+      const found = [address, ...others].map((each) => ({ address: each, family: 4 }));
+      setTimeout(() => done(error, found), afterMs);
     };
   }
 

@@ -6,6 +6,7 @@ import enum
 import json
 import re
 import time
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from http.client import HTTPMessage
 from typing import Any, NamedTuple
@@ -64,7 +65,7 @@ class Copy:
 
     # Only its Way changes these.
     reached_at: float | None = None  # when it got a connection, even one without a handshake
-    paid: bool = False  # that connection has cost a token of the budget
+    refund: Callable[[], None] | None = None  # is set if that connection has cost a token
     overtaken: bool = False  # a newer connection has worked while this copy was overdue
 
 

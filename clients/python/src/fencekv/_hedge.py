@@ -27,7 +27,7 @@ class Hedge:
     1. After each twentieth of ttl, one more node gets a copy.
     2. A node whose copy has failed gets the next one after a short pause.
     3. A node that stays silent for a sixth of ttl gets another one, if the budget allows it.
-    4. Where requests get lost, an eighth is enough. Then a lock has time to use the whole budget.
+    4. At a lossy endpoint, the first copies follow each other quickly.
     """
 
     kind: ClassVar[Kind] = Kind.URGENT
@@ -74,12 +74,14 @@ class Hedge:
         self._ended = queue.SimpleQueue()
         due: dict[Endpoint, float] = {}  # when the nodes that have had a copy get the next one
         widen_at, pauses, first = -math.inf, self._backoff(), self._first()
+        tries = 0
         while self.is_wanted():
             now = time.monotonic()
             if endpoint := self._choose(self._list_due(due, widen_at, now)):
                 if endpoint not in due:
                     widen_at = now + self._widen_after()
-                due[endpoint] = now + self._overdue_after(endpoint)
+                tries += 1
+                due[endpoint] = now + self._overdue_after(endpoint, tries)
                 self._start(Copy(endpoint, self.kind, due[endpoint]))
                 continue
             _cancel.check()
@@ -88,6 +90,8 @@ class Hedge:
                 continue
             copy, result = ended
             if isinstance(result, Answer):
+                earlier = self._under_way[: self._under_way.index(copy)]
+                self.caller.nodes.pool.way(copy.endpoint).note_success(copy, earlier)
                 if list(due) != [first]:  # later calls must not wait for a silent node
                     self._move_to(result.endpoint, {first, *due})
                 return result
@@ -160,10 +164,10 @@ class Hedge:
     def _widen_after(self) -> float:
         return min(max(self.ttl / 20, 0.1), 1)
 
-    def _overdue_after(self, endpoint: Endpoint) -> float:
+    def _overdue_after(self, endpoint: Endpoint, tries: int) -> float:
         seconds = max(self.ttl / 6, 0.25)
-        if self.caller.nodes.pool.way(endpoint).loses_requests():
-            seconds = min(seconds, max(self.ttl / 8, 1))
+        if tries <= _traffic.QUICK_COPIES and self.caller.nodes.pool.way(endpoint).is_lossy():
+            seconds = min(seconds, _traffic.QUICK_COPY_AFTER)
         return min(seconds, self.caller.try_timeout)
 
     def _backoff(self) -> Iterator[float]:
@@ -217,7 +221,7 @@ class PatientHedge(Hedge):
     def _widen_after(self) -> float:
         return _traffic.REPORT_COPY_AFTER
 
-    def _overdue_after(self, endpoint: Endpoint) -> float:
+    def _overdue_after(self, endpoint: Endpoint, tries: int) -> float:
         return _traffic.REPORT_COPY_AFTER
 
     def _backoff(self) -> Iterator[float]:

@@ -43,7 +43,7 @@ class Pool:
 
     def way(self, endpoint: Endpoint) -> Way:
         key = os.getpid(), endpoint
-        return self._ways.get(key) or self._ways.setdefault(key, Way(self.traffic.budget))
+        return self._ways.get(key) or self._ways.setdefault(key, Way(self.traffic))
 
     def connect(
         self, call: Call, endpoint: Endpoint, deadline: float, on_late: Callable[[Connection], None]

@@ -24,6 +24,11 @@ REPORT_FAULT_PAUSES = 0.1, 5  # the first and the longest pause after a failed p
 # After a refused put. It is at most 27 s with its jitter, so a new right takes effect within 30 s.
 MAX_REFUSAL_PAUSE = 18
 
+# An endpoint is lossy after a copy has quickly overtaken an earlier one there.
+LOSSY_FOR = 60
+QUICK_COPY_AFTER = 0.4  # between its copies. A response that takes so long ends that state
+QUICK_COPIES = 6  # for one call, and the tokens of the allowance
+
 _FIRST_PAUSE, _MAX_PAUSE = 1, 5  # of the backoff
 _TOKENS, _TOKEN_EVERY = 4, 15  # of the budget
 
@@ -36,7 +41,8 @@ class Traffic:
 
     def __init__(self) -> None:
         self.backoff = Backoff()
-        self.budget = Budget()
+        self.budget = Budget(_TOKENS)
+        self.allowance = Budget(QUICK_COPIES)  # for lossy endpoints
 
 
 class Backoff:
@@ -102,14 +108,15 @@ class Exemptions:
 class Budget:
     """Tokens for connections that replace silent ones. Only a Way spends them."""
 
-    def __init__(self) -> None:
+    def __init__(self, size: int) -> None:
+        self._size = size
         self._empty_at = -math.inf  # the tokens have been growing since then
 
     def has_token(self) -> bool:
         return time.monotonic() >= self._empty_at + _TOKEN_EVERY
 
     def pay(self) -> None:
-        full = time.monotonic() - _TOKENS * _TOKEN_EVERY
+        full = time.monotonic() - self._size * _TOKEN_EVERY
         self._empty_at = max(self._empty_at, full) + _TOKEN_EVERY
 
     def refund(self) -> None:

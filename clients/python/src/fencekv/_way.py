@@ -16,11 +16,10 @@ from ._call import Call, Copy, Kind
 from ._failure import Skipped
 from ._files import Lane
 from ._names import LOOKUP_ERRORS
-from ._traffic import Budget
+from ._traffic import LOSSY_FOR, QUICK_COPY_AFTER, Budget, Traffic
 from ._transport import HANDSHAKE_POLL, Connection, Group, step_timeout
 
 _PROMPT = 1  # a new connection works if a node responds so many seconds after the dial
-_LOSSY_FOR = 60
 _MAX_IDLE = 64  # connections of one group
 _PATIENT_IDLE_TIMEOUT = 15  # a connection that several renewals have not needed is one too many
 _MAX_HANDSHAKES = 8
@@ -55,9 +54,9 @@ class Way:
     most another try.
     """
 
-    def __init__(self, budget: Budget) -> None:
+    def __init__(self, traffic: Traffic) -> None:
         self.copies: set[Copy] = set()  # that are under way
-        self._budget = budget
+        self._traffic = traffic
         self._idle: dict[Group, deque[Connection]] = {}  # the oldest first
         self._handshakes: dict[ssl.SSLSocket, float] = {}  # that tries have left, with their dials
         self._responded_at = -math.inf
@@ -75,7 +74,7 @@ class Way:
         since = self._responded_at
         return any(copy.kind is kind and sent >= since for copy, sent in self._overdue())
 
-    def loses_requests(self) -> bool:
+    def is_lossy(self) -> bool:
         """Report whether silence has lately meant a lost request, and not a slow node."""
         return time.monotonic() < self._lossy_until
 
@@ -108,9 +107,9 @@ class Way:
     def note_response(self, connection: Connection, copy: Copy | None) -> None:
         """Note any response of a node. A prompt one on a new connection retires the silent ones."""
         self._responded_at = time.monotonic()
+        if copy and copy.kind is Kind.URGENT and _age(copy) >= QUICK_COPY_AFTER:
+            self._lossy_until = -math.inf
         if self._responded_at - connection.dialed_at > _PROMPT:
-            if copy and copy.paid:
-                self._lossy_until = -math.inf
             return
         self._working_dial = max(self._working_dial, connection.dialed_at)
         older = {each: sent for each, sent in self._overdue() if sent < connection.dialed_at}
@@ -118,11 +117,17 @@ class Way:
             each.overtaken = True
         if older:
             self._close_idle_since(max(older.values()), *self._idle.copy())
-        if copy and copy.paid:
-            self._lossy_until = self._responded_at + _LOSSY_FOR
         if copy:
             # A proxy also sends some replacements to its hung node. They would drain the budget.
             self._refund(copy, *older)
+
+    def note_success(self, copy: Copy, earlier: list[Copy]) -> None:
+        """Note that a copy has won its race, while the earlier ones are still under way."""
+        overtaken = [each for each in earlier if each.endpoint == copy.endpoint]
+        if _age(copy) < _PROMPT:
+            self._refund(*overtaken)
+        if overtaken and copy.kind is Kind.URGENT and _age(copy) < QUICK_COPY_AFTER:
+            self._lossy_until = time.monotonic() + LOSSY_FOR
 
     def note_fault(self, group: Group) -> None:
         """Make the next try look its name up, and not reuse a connection.
@@ -179,24 +184,30 @@ class Way:
         return any(
             time.monotonic() < min(copy.reached_at + _PROMPT, copy.overdue_at)
             for copy in self.copies.copy()
-            if copy.paid and copy.kind is kind and copy.reached_at is not None
+            if copy.refund and copy.kind is kind and copy.reached_at is not None
         )
 
+    def _budget_for(self, kind: Kind) -> Budget:
+        if kind is Kind.URGENT and self.is_lossy() and self._traffic.allowance.has_token():
+            return self._traffic.allowance
+        return self._traffic.budget
+
     def _may_replace(self, kind: Kind) -> bool:
-        return self._budget.has_token() and not self._awaits_replacement(kind)
+        return self._budget_for(kind).has_token() and not self._awaits_replacement(kind)
 
     def _pay(self, copy: Copy) -> None:
         if not copy.wanted or not self._may_replace(copy.kind):
             raise Skipped(copy.endpoint, "the node is slow", retry=True, received=False)
-        self._budget.pay()
-        copy.paid = True
+        budget = self._budget_for(copy.kind)
+        budget.pay()
+        copy.refund = budget.refund
         _note_contact(copy)
 
     def _refund(self, *copies: Copy) -> None:
         for copy in copies:
-            if copy.paid:
-                copy.paid = False
-                self._budget.refund()
+            if refund := copy.refund:
+                copy.refund = None
+                refund()
 
     def _open_or_borrow(self, call: Call, tls: ssl.SSLContext | None, open_new: Open) -> Connection:
         """While DNS fails, a first renewal takes over the connection that got the lock."""
@@ -222,6 +233,10 @@ class Way:
             with suppress(LookupError):
                 while self._idle[group][0].idle_since <= moment:
                     self._idle[group].popleft().close()
+
+
+def _age(copy: Copy) -> float:
+    return math.inf if copy.reached_at is None else time.monotonic() - copy.reached_at
 
 
 def _note_contact(copy: Copy | None) -> None:

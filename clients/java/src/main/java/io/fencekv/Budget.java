@@ -8,45 +8,62 @@ import java.util.stream.Stream;
  * Limits how often a client replaces a connection because that is slow. The node may be overloaded,
  * and a handshake costs it more than many calls. A dial that reaches no node costs nothing,
  * and neither does a connection on which a node responds quickly.
+ *
+ * <p>An endpoint is lossy after a copy has quickly overtaken an earlier one there. Its urgent
+ * copies then follow each other quickly, and use an allowance first.
  */
 final class Budget {
+  static final long QUICK_COPY_AFTER = 400; // an endpoint that takes so long is not lossy
+  static final int QUICK_COPIES = 6; // for one call, and the size of the allowance
+
   private static final long SIZE = 4; // enough for one failover
-  private static final long REFILL = 15_000; // for one connection
+  private static final long LOSSY_FOR = 60_000;
   private static final long SLOW_AFTER = 1000;
 
   private final Platform platform;
 
   // Guarded by this. The copies, urgent requests and urgent handshakes that await a response.
   private final Map<Pool.Lane, Map<Object, Debt>> debts = new HashMap<>();
-  private long fullAt;
-  private long allTokensUntil = Long.MIN_VALUE;
+  private final Map<Pool.Lane, Long> lossyUntil = new HashMap<>();
+  private final Tokens tokens;
+  private final Tokens allowance;
 
   Budget(Platform platform) {
     this.platform = platform;
-    this.fullAt = platform.monotonic();
+    this.tokens = new Tokens(platform, SIZE);
+    this.allowance = new Tokens(platform, QUICK_COPIES);
   }
 
   /** Reports whether a connection may be replaced. The last token is for other endpoints. */
-  synchronized boolean hasToken() {
-    return has(platform.monotonic() < allTokensUntil ? 1 : 2);
-  }
-
-  /** Frees the last token for a while, because replacements help and there is no other endpoint. */
-  synchronized void freeLastToken() {
-    allTokensUntil = platform.monotonic() + REFILL;
+  synchronized boolean hasToken(Pool.Lane lane) {
+    return hasAllowance(lane) || tokens.has(2);
   }
 
   /** Takes a token for a replacement, and reports whether the ticket has one now. */
-  synchronized boolean spend(Ticket ticket) {
-    if (ticket.paidAt().isEmpty() && hasToken() && borrow()) {
-      ticket.addToken(platform.running());
+  synchronized boolean spend(Pool.Lane lane, Ticket ticket) {
+    if (ticket.paidAt().isEmpty() && hasToken(lane)) {
+      Tokens source = hasAllowance(lane) ? allowance : tokens;
+      source.take();
+      ticket.addToken(source, platform.running());
     }
     return ticket.paidAt().isPresent();
   }
 
   synchronized void refund(Ticket ticket) {
-    if (ticket.removeToken()) {
-      fullAt -= REFILL;
+    ticket.removeToken().ifPresent(Tokens::giveBack);
+  }
+
+  /** Reports whether silence has lately meant a lost request, and not a slow node. */
+  synchronized boolean isLossy(Pool.Lane lane) {
+    return platform.monotonic() < lossyUntil.getOrDefault(lane, Long.MIN_VALUE);
+  }
+
+  /** Notes how long a node's response has taken, and whether it overtook an earlier copy. */
+  synchronized void noteSpeed(Pool.Lane lane, long began, boolean overtook) {
+    if (platform.running() - began >= QUICK_COPY_AFTER) {
+      lossyUntil.remove(lane);
+    } else if (overtook && lane.reserved()) {
+      lossyUntil.put(lane, platform.monotonic() + LOSSY_FOR);
     }
   }
 
@@ -57,17 +74,17 @@ final class Budget {
 
   /** Is like spend, for a handshake while one with another endpoint is under way. */
   synchronized boolean borrow() {
-    if (!has(1)) {
+    if (!tokens.has(1)) {
       return false;
     }
-    fullAt = Math.max(fullAt, platform.monotonic()) + REFILL;
+    tokens.take();
     return true;
   }
 
   /** Gives a token back, unless the handshake has taken long. */
   synchronized void repay(long took) {
     if (took < SLOW_AFTER) {
-      fullAt -= REFILL;
+      tokens.giveBack();
     }
   }
 
@@ -102,8 +119,8 @@ final class Budget {
     urgentDebts(endpoint).forEach(debt -> debt.overtaken = true);
   }
 
-  private boolean has(long tokens) {
-    return fullAt - platform.monotonic() <= (SIZE - tokens) * REFILL;
+  private boolean hasAllowance(Pool.Lane lane) {
+    return isLossy(lane) && allowance.has(1);
   }
 
   /** Returns those that have begun since the last response at an endpoint. */

@@ -23,6 +23,7 @@ import java.util.function.Supplier;
  *   <li>A node whose copy has failed gets the next one after a short pause.
  *   <li>A node that owes a response gets another one, over a new connection from the budget. For a
  *       report, it must also be the only endpoint.
+ *   <li>At a lossy endpoint, the first urgent copies follow each other quickly.
  * </ol>
  */
 final class Hedge {
@@ -97,6 +98,7 @@ final class Hedge {
     private final List<Copy> underWay = new ArrayList<>(); // the oldest is first
     private final Deque<Copy> inTime = new ArrayDeque<>(); // those younger than an ordinary try
     private long widenAt = platform.monotonic();
+    private int tries;
     private volatile boolean over;
 
     Response run(LongSupplier left) throws Failure {
@@ -145,17 +147,23 @@ final class Hedge {
       if (dueAt(next) > now) {
         return dueAt(next) - now;
       }
-      if (due.put(next, now + pace.repeatAfter(caller.tryTimeout())) == null) {
+      Budget budget = caller.nodes().pool().budget();
+      var lane = Pool.Lane.of(next, pace.traffic());
+      long repeatAfter = pace.repeatAfter(caller.tryTimeout());
+      tries++;
+      if (tries <= Budget.QUICK_COPIES && budget.isLossy(lane)) {
+        repeatAfter = Math.min(repeatAfter, Budget.QUICK_COPY_AFTER);
+      }
+      if (due.put(next, now + repeatAfter) == null) {
         widenAt = now + pace.copyAfter();
       }
-      Budget budget = caller.nodes().pool().budget();
       Ticket ticket = Ticket.ofCopy();
       if (underWay.stream().noneMatch(copy -> copy.endpoint().equals(next))) {
         start(next, ticket);
       } else if (!pace.isPatient()) {
         budget.markSlow(next); // the copy pays once its dial has succeeded
         start(next, ticket);
-      } else if (all.size() == 1 && budget.spend(ticket)) {
+      } else if (all.size() == 1 && budget.spend(lane, ticket)) {
         start(next, ticket);
       }
       return 0;
@@ -197,7 +205,8 @@ final class Hedge {
       over = true; // so that their end doesn't count against the node
       List<Ticket> forerunners = underWay.subList(0, underWay.indexOf(winner)).stream()
           .filter(copy -> copy.endpoint().equals(winner.endpoint())).map(Copy::ticket).toList();
-      caller.nodes().pool().noteSuccess(winner.began(), forerunners, !routes.mayHaveSeveral());
+      var lane = Pool.Lane.of(winner.endpoint(), pace.traffic());
+      caller.nodes().pool().noteSuccess(lane, winner.began(), forerunners);
     }
 
     // Later calls must not wait for a node that was overtaken. Its late response clears its name.

@@ -65,18 +65,18 @@ final class Pool {
       throws IOException, Failure {
     Lane lane = Lane.of(endpoint, traffic);
     boolean slow = traffic == Traffic.URGENT && budget.isSlow(endpoint);
-    if (slow && budget.hasToken()) {
+    if (slow && budget.hasToken(lane)) {
       drop(lane); // behind a load balancer, they may all lead to the same frozen node
       return dial(lane, ticket, deadline);
     }
-    boolean mayPay = traffic == Traffic.URGENT && budget.hasToken();
+    boolean mayPay = traffic == Traffic.URGENT && budget.hasToken(lane);
     boolean mayReplace = mayPay || ticket.paidAt().isPresent();
     if (mayReplace && nextIdleSince(lane) <= budget.silentSince(lane)) {
       return dial(lane, ticket, deadline);
     }
     Connection kept = reuse(lane);
     if (kept == null && traffic != Traffic.ORDINARY && handshakes.hasLeft(lane)) {
-      if (traffic == Traffic.PROMPT && budget.hasToken()) {
+      if (traffic == Traffic.PROMPT && budget.hasToken(lane)) {
         return dial(lane, ticket, deadline);
       }
       handshakes.awaitLeft(lane, connectLimit(deadline));
@@ -100,6 +100,7 @@ final class Pool {
       budget.begin(lane, connection);
     }
     ticket.beginWait(connection);
+    long began = platform.running();
     Head head;
     boolean retired;
     try {
@@ -113,18 +114,17 @@ final class Pool {
       throw new IOException("another copy was quicker");
     }
     if (head.isFromNode()) {
+      budget.noteSpeed(lane, began, false);
       noteResponse(lane, ticket);
     }
     return head;
   }
 
   /** Notes the success of a copy. Its forerunners are the earlier ones at the same endpoint. */
-  void noteSuccess(long began, List<Ticket> forerunners, boolean onlyEndpoint) {
-    if (forerunners.isEmpty() || !budget.isQuick(began)) {
+  void noteSuccess(Lane lane, long began, List<Ticket> forerunners) {
+    budget.noteSpeed(lane, began, !forerunners.isEmpty());
+    if (!budget.isQuick(began)) {
       return;
-    }
-    if (onlyEndpoint) {
-      budget.freeLastToken();
     }
     for (Ticket ticket : forerunners) {
       Connection silent = ticket.endWait();
@@ -219,7 +219,7 @@ final class Pool {
     Platform.Wire wire = platform.connect(endpoint, address, limit);
     // An overloaded cluster must not get a handshake at each node for free.
     boolean borrows = !replaces && lane.reserved() && handshakes.isBusyElsewhere(endpoint);
-    if (replaces && !budget.spend(payer) || borrows && !budget.borrow()) {
+    if (replaces && !budget.spend(lane, payer) || borrows && !budget.borrow()) {
       wire.close();
       throw new IOException("the client still waits for a node that is slow");
     }

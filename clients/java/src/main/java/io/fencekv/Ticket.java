@@ -1,12 +1,13 @@
 package io.fencekv;
 
+import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.concurrent.atomic.AtomicReference;
 
 /** What one try holds: perhaps a token of the budget, and a connection that owes it a response. */
 final class Ticket {
   private final boolean copy;
-  private final AtomicReference<OptionalLong> paidAt = new AtomicReference<>(OptionalLong.empty());
+  private final AtomicReference<Token> token = new AtomicReference<>();
   private final AtomicReference<Connection> owing = new AtomicReference<>();
 
   private Ticket(boolean copy) {
@@ -28,16 +29,17 @@ final class Ticket {
 
   /** Returns when it got its token, if it has one. */
   OptionalLong paidAt() {
-    return paidAt.get();
+    Token own = token.get();
+    return own == null ? OptionalLong.empty() : OptionalLong.of(own.paidAt());
   }
 
-  void addToken(long now) {
-    paidAt.set(OptionalLong.of(now));
+  void addToken(Tokens source, long now) {
+    token.set(new Token(source, now));
   }
 
-  /** Reports whether it had one. */
-  boolean removeToken() {
-    return paidAt.getAndSet(OptionalLong.empty()).isPresent();
+  /** Returns where its token was from, if it had one. */
+  Optional<Tokens> removeToken() {
+    return Optional.ofNullable(token.getAndSet(null)).map(Token::source);
   }
 
   void beginWait(Connection connection) {
@@ -48,4 +50,6 @@ final class Ticket {
   Connection endWait() {
     return owing.getAndSet(null);
   }
+
+  private record Token(Tokens source, long paidAt) {}
 }

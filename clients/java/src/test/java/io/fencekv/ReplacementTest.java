@@ -44,11 +44,13 @@ class ReplacementTest {
   }
 
   @Test
-  void onlyEndpointGetsAllTokensAfterAQuickReplacement() throws Exception {
+  void endpointGetsTheAllowanceAfterAQuickReplacement() throws Exception {
     Future<?> renewal = beginSilentRenewal(urgent);
     nextCopy().respond();
     renewal.get();
-    assertEquals(4, Stream.generate(Ticket::ofCopy).takeWhile(budget::spend).count());
+    var lane = Pool.Lane.of(node, Traffic.URGENT);
+    var paid = Stream.generate(Ticket::ofCopy).takeWhile(ticket -> budget.spend(lane, ticket));
+    assertEquals(6 + 3, paid.count());
   }
 
   @Test
