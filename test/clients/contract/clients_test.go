@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 	"testing/synctest"
 
@@ -25,16 +26,19 @@ func TestGo(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { runCase(t, c, newGoAdapter(t)) })
 		})
 	}
-	for _, c := range loadCases {
+	for _, c := range slices.Concat(loadCases, lossyCases) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { runLoadCase(t, c, newGoAdapter(t)) })
 		})
 	}
+	runLossyProxy(t, func(t *testing.T, run func(adapter)) {
+		synctest.Test(t, func(t *testing.T) { run(newGoAdapter(t)) })
+	})
 }
 
 // Links are the Go client's default.
 func TestGoOverLinks(t *testing.T) {
-	for _, c := range loadCases {
+	for _, c := range slices.Concat(loadCases, lossyCases) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cluster := newPlayedCluster(c.faults)
@@ -109,10 +113,11 @@ func runProgram(t *testing.T, name string, args ...string) {
 			t.Fatal(broken)
 		}
 	}
-	for _, c := range loadCases {
+	for _, c := range slices.Concat(loadCases, lossyCases) {
 		t.Run(c.name, func(t *testing.T) { runLoadCase(t, c, program) })
 		if broken != nil {
 			t.Fatal(broken)
 		}
 	}
+	runLossyProxy(t, func(_ *testing.T, run func(adapter)) { run(program) })
 }

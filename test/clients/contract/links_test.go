@@ -78,7 +78,7 @@ func (c *nodeConn) serve() {
 
 func (c *nodeConn) serveLink(ctx context.Context, frames *link.Conn) {
 	defer frames.Close()
-	names := link.Node{Name: "n" + c.node, Leader: endpointPrefix + "2"}
+	names := link.Node{Name: "n" + c.node, Leader: endpointPrefix + c.cluster.leader}
 	pong := link.Frame{Kind: link.KindNode, Payload: names.Append(nil)}
 	frames.Send(pong)
 	cancels := map[uint32]context.CancelFunc{}

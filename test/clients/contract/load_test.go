@@ -74,6 +74,9 @@ func runLoadCase(t *testing.T, c loadCase, client adapter) {
 }
 
 func runLoadCaseOn(t *testing.T, c loadCase, cluster *playedCluster, client adapter) {
+	if c.nodes == 1 {
+		cluster.leader = "1"
+	}
 	verdict := client(order{Call: c.call, Endpoints: endpointsOf(c.nodes), ForMs: c.forMs}, cluster.respond)
 	if verdict.Outcome != "applied" {
 		t.Errorf("got %s, want applied: %s", verdict.Outcome, verdict.Message)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"math"
+	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"slices"
@@ -25,11 +26,16 @@ const (
 	down   faultKind = iota // connections break, and new ones are refused
 	frozen                  // responses come when the fault is over
 	slow                    // each response takes slowMs
+	busy                    // each response takes busyMs
+	lost                    // requests get no response
+	lossy                   // a random third of them gets none
 )
 
 const (
 	promptMs = 5
 	slowMs   = 4000 // longer than a try of an ordinary call
+	busyMs   = 600
+	lostMs   = 1e7
 	pollMs   = 25_000
 )
 
@@ -49,14 +55,16 @@ type playedCluster struct {
 	beganMs   float64
 	exchanges []exchange
 	conns     map[string][]playedConn // by node
+	random    *rand.Rand              // for the fault lossy
 
 	seesConnections bool
+	leader          string // a lone endpoint names itself, so that no client goes around it
 }
 
 type playedConn struct{ openedMs, idleMs float64 }
 
 func newPlayedCluster(faults []fault) *playedCluster {
-	return &playedCluster{faults: faults, beganMs: math.NaN(), conns: map[string][]playedConn{}}
+	return &playedCluster{faults: faults, leader: "2", beganMs: math.NaN(), conns: map[string][]playedConn{}}
 }
 
 func (c *playedCluster) respond(e event) reply {
@@ -74,7 +82,7 @@ func (c *playedCluster) respond(e event) reply {
 	}
 	x.kind = kindOf(e, to)
 	endMs := c.responseTime(x)
-	r := playResponse(x, e, endMs+c.beganMs)
+	r := c.playResponse(x, e, endMs+c.beganMs)
 	if outage := c.during(down, x.node, x.atMs, endMs); outage != nil {
 		endMs, r = max(outage.fromMs, x.atMs), reply{Fault: "cut"}
 	} else {
@@ -106,6 +114,13 @@ func (c *playedCluster) responseTime(x exchange) float64 {
 	}
 	if c.during(slow, x.node, x.atMs, x.atMs) != nil {
 		endMs += slowMs
+	}
+	if c.during(busy, x.node, x.atMs, x.atMs) != nil {
+		endMs += busyMs
+	}
+	unlucky := c.during(lossy, x.node, x.atMs, x.atMs) != nil && c.random.IntN(3) == 0
+	if unlucky || c.during(lost, x.node, x.atMs, x.atMs) != nil {
+		endMs += lostMs
 	}
 	if f := c.during(frozen, x.node, endMs, endMs); f != nil {
 		return f.toMs
@@ -147,9 +162,9 @@ func kindOf(e event, to *url.URL) string {
 }
 
 // playResponse returns a success that is sent at atMs of the adapter's clock. The configuration never changes.
-func playResponse(x exchange, e event, atMs float64) reply {
+func (c *playedCluster) playResponse(x exchange, e event, atMs float64) reply {
 	const etag = `"1"`
-	r := play(try{response: "ok", options: options{"leader": "2"}}, atMs, 15_000)
+	r := play(try{response: "ok", options: options{"leader": c.leader}}, atMs, 15_000)
 	r.Headers[wire.HeaderNode] = "n" + x.node
 	if x.kind != "read" && x.kind != "poll" {
 		return r
