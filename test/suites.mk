@@ -19,8 +19,8 @@ system/bulk:
 system/%:
 	$(GO_TEST) -count=1 ./test/$* -skip $(BULK)
 
-proxies: ## every client under the faults of a network, through nginx and HAProxy with the files in deploy/; needs root
-	$(PLAIN_TEST) -count=1 ./test/clients/contract/network -timeout 30m -run TestThroughShippedProxies -args -proxies
+proxies: ## every client under all faults of a network, also through nginx and HAProxy with the files in deploy/; needs root
+	$(PLAIN_TEST) -count=1 ./test/clients/contract/network -timeout 30m -args -proxies -busy
 
 races: ## a short selection of tests under the race detector; make test-all RACE=1 runs all
 	$(RACE_TEST) -count=1 ./client ./cluster/transport ./cluster/watch ./cluster/internal/...

@@ -55,11 +55,8 @@ func keepsPromise(r *trial) error {
 		return err
 	}
 	due := time.After(strikeAfter)
-	if r.busy {
-		get := func() error { return r.call("get", r.key("config/first")) }
-		if err := together(slices.Repeat([]func() error{get}, burstSize)...); err != nil {
-			return err
-		}
+	if err := r.burst(); err != nil {
+		return err
 	}
 	<-due
 	r.strike()
@@ -89,7 +86,7 @@ func keepsPromise(r *trial) error {
 
 // starts checks that the first calls of a program succeed.
 func starts(r *trial) error {
-	if err := r.put(); err != nil {
+	if err := together(r.put, r.burst); err != nil {
 		return err
 	}
 	if err := r.call("lock", r.key("lock")); err != nil {
@@ -100,7 +97,7 @@ func starts(r *trial) error {
 
 // resumes checks only the writes, for a fault that makes new connections slow.
 func resumes(r *trial) error {
-	if err := r.put(); err != nil {
+	if err := together(r.put, r.burst); err != nil {
 		return err
 	}
 	r.strike()
@@ -109,6 +106,9 @@ func resumes(r *trial) error {
 
 // neverWaits checks that no write waits for the timeout of a connection, which is 3 s.
 func neverWaits(r *trial) error {
+	if err := r.burst(); err != nil {
+		return err
+	}
 	for i := range 4 {
 		began := time.Now()
 		if err := r.put(); err != nil {
@@ -124,7 +124,7 @@ func neverWaits(r *trial) error {
 // dialsSeldom checks that a proxy's quick errors don't refill the budget of connections.
 func dialsSeldom(r *trial) error {
 	const most = 16
-	if err := r.register(); err != nil {
+	if err := together(r.register, r.burst); err != nil {
 		return err
 	}
 	before := r.site.accepted()
@@ -141,7 +141,7 @@ func dialsSeldom(r *trial) error {
 // avoidsOldAddresses checks that the client stays away from addresses that may be somebody else's by now.
 // It need only look the name up after a failure, so the nodes are down for one call.
 func avoidsOldAddresses(r *trial) error {
-	if err := r.put(); err != nil {
+	if err := together(r.put, r.burst); err != nil {
 		return err
 	}
 	r.strike()
@@ -200,6 +200,18 @@ func (r *trial) register() error {
 		_, err := r.store.Get(r.ctx, r.key("registration"))
 		return err
 	})
+}
+
+// burst lets a busy client make many calls at once.
+func (r *trial) burst() error {
+	if !r.busy {
+		return nil
+	}
+	if _, err := r.store.Put(r.ctx, r.key("read"), []byte("v")); err != nil {
+		return err
+	}
+	get := func() error { return r.call("get", r.key("read")) }
+	return together(slices.Repeat([]func() error{get}, burstSize)...)
 }
 
 func (r *trial) strike() {

@@ -1,7 +1,7 @@
 // Package network runs one table of network faults against every client and each of its transports, with
 // real connections, the system's resolver and default settings. The table is in faults_test.go.
 //
-// All cases run side by side, in real time. Each has its own client, and its own site: three nodes, a
+// All cases run side by side, in real time. Each has its own client, and its own site: a few nodes, a
 // name, and perhaps a proxy. The nodes of all sites pass their requests on to one real store, so the
 // cluster always commits. Clients run in a private mount namespace, where the test's name server is the
 // only one. That needs root.

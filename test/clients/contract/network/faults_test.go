@@ -14,8 +14,9 @@ type fault struct {
 	name        string
 	fronts      []front
 	plaintext   bool // even the quiet client has no TLS
+	needsTLS    bool // even the busy client has TLS
 	registers   bool // the client also has a registration, which must never expire
-	onlyQuiet   bool // the open connections play no part
+	onlyQuiet   bool // the busy case runs only with -busy, to save time
 	onlyUnlucky bool // it needs unluckyProxy, because a real one soon stops using a node that hangs
 
 	before func(*site)        // happens before the client starts
@@ -46,25 +47,25 @@ var faults = []fault{
 		},
 	},
 	{
-		name: "lookups are slow from the start", fronts: []front{oneName}, plaintext: true, onlyQuiet: true, check: starts,
+		name: "lookups are slow from the start", fronts: []front{oneName, threeNames, fiveNames}, plaintext: true, onlyQuiet: true, check: starts,
 		before: func(s *site) { s.resolve(proxy.Record{Addresses: hostsOf(s.entrances), Delay: slowLookup}) },
 	},
 	{
-		name: "DNS fails and connections break", fronts: []front{oneName, namedProxy}, onlyQuiet: true,
+		name: "DNS fails and connections break", fronts: []front{oneName, namedProxy}, needsTLS: true, onlyQuiet: true,
 		strike: func(s *site) {
 			s.resolve(proxy.Record{Code: proxy.ServerFailure})
 			s.atEntrances((*proxy.Port).Reset)
 		},
 	},
 	{
-		name: "DNS is silent and a node is down", fronts: []front{oneName}, onlyQuiet: true,
+		name: "DNS is silent and a node is down", fronts: []front{oneName}, needsTLS: true, onlyQuiet: true,
 		strike: func(s *site) {
 			s.resolve(proxy.Record{Delay: never})
 			killNode(s)
 		},
 	},
 	{
-		name: "a late answer has the new address", fronts: []front{oneName}, onlyQuiet: true, check: resumes,
+		name: "a late answer has the new address", fronts: []front{oneName}, needsTLS: true, onlyQuiet: true, check: resumes,
 		before: func(s *site) { s.resolve(proxy.Record{Addresses: hostsOf(s.nodes[:1])}) },
 		strike: func(s *site) {
 			s.resolve(proxy.Record{Addresses: hostsOf(s.nodes[1:2]), Delay: slowLookup})
@@ -76,7 +77,7 @@ var faults = []fault{
 		strike: func(s *site) { s.resolve(proxy.Record{Code: proxy.ServerFailure}) },
 	},
 	{
-		name: "the name is deleted", fronts: []front{oneName}, onlyQuiet: true, check: avoidsOldAddresses,
+		name: "the name is deleted", fronts: []front{oneName}, needsTLS: true, onlyQuiet: true, check: avoidsOldAddresses,
 		strike: func(s *site) { s.resolve(proxy.Record{Code: proxy.NoSuchName}) },
 	},
 	{

@@ -22,7 +22,10 @@ import (
 	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
-var maxTrials = flag.Int("trials", 3, "how often a case may run if it fails while the machine stalls")
+var (
+	maxTrials = flag.Int("trials", 3, "how often a case may run if it fails while the machine stalls")
+	allBusy   = flag.Bool("busy", false, "run the busy case of every row")
+)
 
 // If this fails, a program loses its lock, or stops writing or getting changes, although its cluster is healthy.
 func TestFaultsOfNetworks(t *testing.T) { newWorld(t).run(t, clientKinds, allCases()) }
@@ -38,7 +41,7 @@ func allCases() (all []testCase) {
 	for _, f := range faults {
 		for _, front := range f.fronts {
 			all = append(all, testCase{fault: f, front: front})
-			if !f.onlyQuiet {
+			if *allBusy || !f.onlyQuiet {
 				all = append(all, testCase{fault: f, front: front, busy: true})
 			}
 		}
@@ -49,7 +52,7 @@ func allCases() (all []testCase) {
 // hasTLS spares the handshakes of a burst, which would take most of the test's processor time.
 func (c testCase) hasTLS(p protocol) bool {
 	if c.busy {
-		return p == http2
+		return p == http2 || c.fault.needsTLS
 	}
 	return !c.fault.plaintext
 }

@@ -32,6 +32,8 @@ const (
 	oneName     front = "one name"      // with the addresses of all nodes
 	oneProxy    front = "one proxy"     // by its IP address
 	namedProxy  front = "a named proxy" // by its name
+	threeNames  front = "three names"   // one for each node
+	fiveNames   front = "five names"
 )
 
 func (f front) hasProxy() bool { return f == oneProxy || f == namedProxy }
@@ -52,6 +54,7 @@ type site struct {
 	*world
 	t         *testing.T
 	name      string
+	nodeNames []string // if the client lists them
 	protocol  protocol
 	scheme    string
 	nodes     []*proxy.Port
@@ -92,6 +95,9 @@ func newSite(t *testing.T, w *world, c testCase, p protocol) *site {
 		s.scheme = "http"
 	}
 	s.nodes = []*proxy.Port{s.newPort(), s.newPort(), s.newPort()}
+	if c.front == fiveNames {
+		s.nodes = append(s.nodes, s.newPort(), s.newPort())
+	}
 	s.entrances = s.nodes
 	if c.front.hasProxy() {
 		s.entrances = []*proxy.Port{s.newPort()}
@@ -102,7 +108,13 @@ func newSite(t *testing.T, w *world, c testCase, p protocol) *site {
 	}
 	s.atEntrances(func(p *proxy.Port) { s.endpoints = append(s.endpoints, s.urlOf(p)) })
 	if c.front == oneName || c.front == namedProxy {
-		s.endpoints = []string{fmt.Sprintf("%s://%s:%d", s.scheme, s.name, s.nextHost.Port())}
+		s.endpoints = []string{s.urlOfName(s.name)}
+	}
+	if c.front == threeNames || c.front == fiveNames {
+		for i := range s.nodes {
+			s.nodeNames = append(s.nodeNames, fmt.Sprintf("n%d.%s", i+1, s.name))
+			s.endpoints[i] = s.urlOfName(s.nodeNames[i])
+		}
 	}
 	s.resolve(proxy.Record{Addresses: hostsOf(s.entrances)})
 	if c.program != "" {
@@ -132,7 +144,7 @@ func (s *site) issueCertificate() *tls.Certificate {
 	if s.scheme == "http" {
 		return nil
 	}
-	hosts := []string{s.name}
+	hosts := append([]string{s.name}, s.nodeNames...)
 	for _, host := range hostsOf(s.ports) {
 		hosts = append(hosts, host.String())
 	}
@@ -206,7 +218,14 @@ func (s *site) newPort() *proxy.Port {
 	return port
 }
 
-func (s *site) resolve(r proxy.Record) { s.dns.Set(s.name, r) }
+// resolve sets the record of the site's name. The nodes' names get its delay and its code.
+func (s *site) resolve(r proxy.Record) {
+	s.dns.Set(s.name, r)
+	for i, name := range s.nodeNames {
+		r.Addresses = hostsOf(s.nodes[i : i+1])
+		s.dns.Set(name, r)
+	}
+}
 
 func (s *site) atEntrances(do func(*proxy.Port)) {
 	for _, port := range s.entrances {
@@ -240,6 +259,10 @@ func (s *site) close() {
 }
 
 func (s *site) urlOf(p *proxy.Port) string { return s.scheme + "://" + p.Addr().String() }
+
+func (s *site) urlOfName(name string) string {
+	return fmt.Sprintf("%s://%s:%d", s.scheme, name, s.nextHost.Port())
+}
 
 func addressOf(p *proxy.Port) netip.AddrPort { return netip.MustParseAddrPort(p.Addr().String()) }
 
