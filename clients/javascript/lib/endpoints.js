@@ -103,6 +103,6 @@ export class Endpoints {
   }
 }
 
-function hasName(url) {
+export function hasName(url) {
   return !/^\[|^[\d.]+$/.test(new URL(url).hostname);
 }

@@ -28,17 +28,23 @@ export class Lookups {
   #hosts = new Map(); // only those of the listed endpoints
   /** @type {any} */
   #dns;
+  #names; // in the order in which calls try them
+
+  /** @param {string[]} urls the listed endpoints that have a name */
+  constructor(urls) {
+    this.#names = [...new Set(urls.map((url) => new URL(url).hostname))];
+  }
 
   /** @param {URL} url @returns {Promise<HostAddress[]>} */
   async resolve({ hostname, protocol }) {
     this.#dns ??= (await import("node:dns")).default;
-    const host = this.#hosts.get(hostname) ?? { freshUntil: 0 };
-    this.#hosts.set(hostname, host);
+    const host = this.#stateOf(hostname);
     if (host.good && until(host.freshUntil) > 0) return host.good;
     const { slowAt, ended, answer } = (host.underWay ??= this.#begin(hostname, host));
-    if (!verifiesPeer(protocol)) return answer;
     await sleep(until(slowAt), ended);
-    return host.good ?? answer;
+    if (host.good && verifiesPeer(protocol)) return host.good;
+    if (!ended.aborted) this.#lookUpNext(hostname);
+    return answer;
   }
 
   /**
@@ -53,6 +59,24 @@ export class Lookups {
       if (all) done(null, chosen);
       else done(null, chosen[0]?.address, chosen[0]?.family);
     }, (error) => done(error));
+  }
+
+  /** @param {string} name @returns {HostState} */
+  #stateOf(name) {
+    const host = this.#hosts.get(name) ?? { freshUntil: 0 };
+    this.#hosts.set(name, host);
+    return host;
+  }
+
+  /**
+   * Without this, each try of a call would begin another slow lookup, and none would see its
+   * answer. More names would only queue: by default, Node.js runs two lookups at once.
+   * @param {string} slow
+   */
+  #lookUpNext(slow) {
+    const name = this.#names[(this.#names.indexOf(slow) + 1) % this.#names.length] ?? slow;
+    const host = this.#stateOf(name);
+    if (until(host.freshUntil) === 0) host.underWay ??= this.#begin(name, host);
   }
 
   /** @param {string} name @param {HostState} host @returns {HostQuery} */

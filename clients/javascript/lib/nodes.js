@@ -4,7 +4,7 @@
 import { Census } from "./census.js";
 import { DirectHttp } from "./direct.js";
 import { briefId, jsonOf, pathOf, post, present, randomId, storeIdOf } from "./encoding.js";
-import { Endpoints } from "./endpoints.js";
+import { Endpoints, hasName } from "./endpoints.js";
 import { checkNoOptions, checkNotString, errorOf, failureOf, hintsOf, invalid } from "./errors.js";
 import { otherStoreError, problemError, replacedError, strangerError } from "./errors.js";
 import { watchEndError } from "./errors.js";
@@ -54,7 +54,7 @@ export class Nodes {
     if (!cert !== !key) throw invalid("cert and key go together.\nGive both, or neither.");
     const urls = [...new Set(endpoints.map(parseEndpoint))];
     this.urls = urls;
-    const lookups = fetch || RESENDS_SILENTLY ? undefined : new Lookups();
+    const lookups = fetch || RESENDS_SILENTLY ? undefined : new Lookups(urls.filter(hasName));
     this.#endpoints = new Endpoints(urls, lookups);
     this.pacer = new Pacer(this.#endpoints);
     this.#census = new Census(this.#endpoints, this.#identify.bind(this));

@@ -141,7 +141,7 @@ public final class FencekvBuilder {
     }
     List<Endpoint> listed = parseEndpoints();
     boolean encrypts = listed.stream().anyMatch(Endpoint::hasTls);
-    var pool = new Pool(platform, encrypts ? tls(platform) : null);
+    var pool = new Pool(platform, listed, encrypts ? tls(platform) : null);
     var nodes = new Nodes(platform, pool, new Routes(platform, listed, pool),
         credential == null ? Credential.of(() -> "") : credential.apply(platform));
     return new Fencekv(new Caller(nodes, timeoutMillis));

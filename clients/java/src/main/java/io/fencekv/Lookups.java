@@ -23,6 +23,9 @@ import java.util.stream.Stream;
  *       "no such name".
  *   <li>An answer replaces those addresses, however late it is.
  * </ol>
+ *
+ * <p>A call that must wait for a slow lookup begins those of all listed names. Otherwise each of
+ * its tries would begin another, and none would see its answer.
  */
 final class Lookups {
   private static final long SLOW_AFTER = 200;
@@ -33,10 +36,12 @@ final class Lookups {
       Pattern.compile("Temporary failure|Try again|temporary error");
 
   private final Platform platform;
+  private final List<Endpoint> named;
   private final Map<String, Name> names = new ConcurrentHashMap<>();
 
-  Lookups(Platform platform) {
+  Lookups(Platform platform, List<Endpoint> listed) {
     this.platform = platform;
+    this.named = listed.stream().filter(endpoint -> !endpoint.isNumeric()).toList();
   }
 
   InetAddress resolve(Endpoint endpoint, long deadline) throws IOException {
@@ -73,14 +78,15 @@ final class Lookups {
 
     List<InetAddress> resolve(boolean verified, long deadline) throws IOException {
       Query query = joinOrStart(this::ask);
-      if (verified) {
-        try {
-          return await(query, Math.min(query.slowAt(), deadline));
-        } catch (IOException slowOrFailed) {
-          if (exists) {
-            return good;
-          }
+      try {
+        return await(query, Math.min(query.slowAt(), deadline));
+      } catch (IOException slowOrFailed) {
+        if (verified && exists) {
+          return good;
         }
+      }
+      if (!query.answer().isDone() && platform.running() >= query.slowAt()) {
+        named.stream().map(Lookups.this::nameOf).forEach(name -> name.joinOrStart(name::ask));
       }
       return await(query, deadline);
     }

@@ -42,10 +42,10 @@ final class Pool {
   private final Map<Lane, Deque<Idle>> idle = new HashMap<>();
   private boolean closed;
 
-  Pool(Platform platform, Supplier<SSLContext> tls) {
+  Pool(Platform platform, List<Endpoint> listed, Supplier<SSLContext> tls) {
     this.platform = platform;
     this.tls = tls;
-    this.lookups = new Lookups(platform);
+    this.lookups = new Lookups(platform, listed);
     this.budget = new Budget(platform);
     this.handshakes = new Handshakes(platform, budget, this::putBack);
   }

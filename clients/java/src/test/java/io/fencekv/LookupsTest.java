@@ -31,7 +31,7 @@ class LookupsTest {
       return super.lookUp(text);
     }
   };
-  private final Lookups lookups = new Lookups(network);
+  private final Lookups lookups = new Lookups(network, List.of(PLAIN, TLS));
 
   @Test
   void slowLookupServesTheNextAttempts() throws IOException {

@@ -106,7 +106,7 @@ class TrafficTest extends Story {
   @Test
   void slowHandshakesAtSeveralNodesComeFromTheBudget() throws Exception {
     SSLContext tls = SSLContext.getDefault();
-    var pool = new Pool(platform, () -> tls);
+    var pool = new Pool(platform, List.of(), () -> tls);
     var refused = new ArrayList<Boolean>();
     try (var frozen = new ServerSocket(0, 10, InetAddress.getByName("127.0.0.1"))) {
       for (int i = 0; i < 6; i++) {
