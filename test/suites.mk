@@ -4,7 +4,11 @@
 # The table of network faults runs in real time and at a high priority. So it runs alone, without the race detector.
 system: $(BUILT) ## real processes with real programs: pages, proxies, disks, faults, Java, Spring Boot, Python and JavaScript
 	@$(MAKE) --no-print-directory -f Makefile -f test/suites.mk -k -j 2 $(filter-out %/network,$(SYSTEM:./test/%=system/%)) system/bulk; \
-		others=$$?; $(PLAIN_TEST) -count=1 ./test/clients/contract/network && exit $$others
+		others=$$?; $(MAKE) --no-print-directory -f Makefile -f test/suites.mk system/network && exit $$others
+
+# This has its own rule, because even make --dry-run runs a line that calls make.
+system/network:
+	$(PLAIN_TEST) -count=1 ./test/clients/contract/network
 
 # Nodes are processes without the race detector. It can only check the Go client inside a test, which
 # test/durability, test/fault and these tests of large loads leave to the others.
