@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import atexit
 import dis
+import gc
 import signal
 import sys
 import threading
@@ -73,10 +74,24 @@ def _multiprocessing_frames() -> list[FrameType]:
 
     Newer Pythons catch its exception before the exit, and only their variables show the failure.
     """
-    main = sys._current_frames().get(threading.main_thread().ident or 0)
+    if "multiprocessing.process" not in sys.modules:
+        return []
     modules = "multiprocessing.process", "multiprocessing.spawn"
-    frames = [frame for frame, _ in traceback.walk_stack(main)]
+    frames = [frame for frame, _ in traceback.walk_stack(_main_frame())]
     return [frame for frame in frames if frame.f_globals.get("__name__") in modules]
+
+
+def _main_frame() -> FrameType | None:
+    main = threading.main_thread()
+    # Python 3.11 deadlocks if it collects a socket in this call while another thread starts.
+    was_enabled = gc.isenabled()
+    if was_enabled:
+        gc.disable()
+    try:
+        return sys._current_frames().get(main.ident or 0)
+    finally:
+        if was_enabled:
+            gc.enable()
 
 
 class _Exit:
