@@ -96,7 +96,7 @@ func (p *Plan) noteUnpruned(a *cli.App, f *Flags) {
 		remedy = "set prune: true"
 	}
 	if keys := p.source.Unpruned(p.Have, p.Changes); len(keys) > 0 {
-		cli.Notef(a, "note: the store has %s that the source lacks, such as %s. To delete such keys, %s\n",
+		cli.Notef(a, "note: the store has %s that the source lacks, such as %s. If all such keys are obsolete, %s\n",
 			term.CountOf(len(keys), "key"), textfile.Quote(p.Have.Prefix+keys[0]), remedy)
 	}
 }
