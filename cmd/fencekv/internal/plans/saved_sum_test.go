@@ -33,6 +33,7 @@ func TestChecksumStays(t *testing.T) {
 // If this fails, somebody can edit a field of a plan after its review, and the plan is still applied.
 func TestChecksumCoversEveryField(t *testing.T) {
 	plan := fullPlan()
+	plan.Strategy = Strategy{"bake": "1m0s"}
 	whole := plan.checksum()
 	var visit func(name string, v reflect.Value)
 	visit = func(name string, v reflect.Value) {

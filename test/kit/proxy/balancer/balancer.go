@@ -44,7 +44,8 @@ http {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if p.Kill(); t.Failed() {
+		p.Kill()
+		if t.Failed() {
 			t.Logf("%s:\n%s", program, p.LogEnd())
 		}
 	})
