@@ -100,7 +100,12 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 			if e.err == nil || leaseEnded(e.err) || len(open) == 0 {
 				return e.err
 			}
-			due[e.node] = time.Now().Add(nextPause(pause, e.err))
+			again := time.Now().Add(nextPause(pause, e.err))
+			hasNewer := slices.ContainsFunc(open[index:], func(c *renewalCopy) bool { return c.node == e.node })
+			if hasNewer && CodeOf(e.err) == "" { // the timeouts of old copies must not keep putting the next one off
+				again = earlier(again, due[e.node])
+			}
+			due[e.node] = again
 		case <-time.After(time.Until(at)):
 			now := time.Now()
 			if !excused && overslept(at) { // the response may be waiting to be read
