@@ -38,7 +38,7 @@ final class Monitors {
       | java.util.(\\w*(List|Map|Set|Deque)|Collections?|Objects|Optional\\w*|UUID|HexFormat)#.*
       | java.util.(stream|regex)[.].*
       | java.util.concurrent.atomic.AtomicReference#(get|set|getAndSet)
-      | java.util.concurrent.(Future#isDone|(FutureTask|CompletableFuture)#<init>)
+      | java.util.concurrent.(Future#isDone|FutureTask#<init>)
       """.replaceAll("\\s", ""));
 
   /** Calls that can't block in these places, because of what they are called on. */

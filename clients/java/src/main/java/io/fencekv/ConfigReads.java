@@ -7,6 +7,7 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Supplier;
 
 /**
@@ -14,44 +15,58 @@ import java.util.function.Supplier;
  * but never the program's own code. Close ends any read, and a refresh ends a poll.
  */
 final class ConfigReads<T> {
-  // Guarded by this.
+  private final ReentrantLock lock = new ReentrantLock(); // a cancel may block
+  // Guarded by lock.
   private CompletableFuture<T> nextRefresh; // shared by all who wait for it to begin, or null
   private boolean refreshing;
   private Future<?> running = CompletableFuture.completedFuture(null);
   private boolean closed;
 
   /** Returns the result of a refresh that has yet to begin. */
-  synchronized Future<T> requestRefresh() {
-    if (nextRefresh == null) {
-      nextRefresh = new CompletableFuture<>();
+  Future<T> requestRefresh() {
+    lock.lock();
+    try {
+      if (nextRefresh == null) {
+        nextRefresh = new CompletableFuture<>();
+      }
+      if (!refreshing) {
+        running.cancel(true);
+      }
+      return nextRefresh;
+    } finally {
+      lock.unlock();
     }
-    if (!refreshing) {
-      running.cancel(true);
-    }
-    return nextRefresh;
   }
 
   /** Returns the refresh that the next read must serve. Without one, that read is a poll. */
-  synchronized Optional<CompletableFuture<T>> beginRefresh() {
-    if (closed) {
-      return Optional.empty();
+  Optional<CompletableFuture<T>> beginRefresh() {
+    lock.lock();
+    try {
+      if (closed) {
+        return Optional.empty();
+      }
+      var requested = Optional.ofNullable(nextRefresh);
+      nextRefresh = null;
+      refreshing = requested.isPresent();
+      return requested;
+    } finally {
+      lock.unlock();
     }
-    var requested = Optional.ofNullable(nextRefresh);
-    nextRefresh = null;
-    refreshing = requested.isPresent();
-    return requested;
   }
 
   /** Also returns an answer that came despite an interrupt, because the source won't repeat it. */
   Optional<ConfigSource.Answer> run(Supplier<Optional<ConfigSource.Answer>> read) {
     var answer = new AtomicReference<ConfigSource.Answer>();
     var task = new FutureTask<>(() -> read.get().ifPresent(answer::set), null);
-    synchronized (this) {
+    lock.lock();
+    try {
       boolean delaysRefresh = nextRefresh != null && !refreshing;
       if (closed || delaysRefresh) {
         return Optional.empty();
       }
       running = task;
+    } finally {
+      lock.unlock();
     }
     task.run();
     try {
@@ -65,11 +80,16 @@ final class ConfigReads<T> {
   }
 
   /** Also fails all refreshes that have yet to begin. */
-  synchronized void close() {
-    closed = true;
-    requestRefresh();
-    nextRefresh.completeExceptionally(closedError());
-    running.cancel(true);
+  void close() {
+    lock.lock();
+    try {
+      closed = true;
+      requestRefresh();
+      nextRefresh.completeExceptionally(closedError());
+      running.cancel(true);
+    } finally {
+      lock.unlock();
+    }
   }
 
   static FencekvException closedError() {
