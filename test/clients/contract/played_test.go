@@ -41,7 +41,7 @@ const (
 
 // exchange is a request, or a dial that was refused.
 type exchange struct {
-	kind       string // dial, upgrade, status, read, poll, put, renew, release or farewell
+	kind       string // dial, upgrade, status, read, poll, put (with a new lease), update, renew, release or farewell
 	node       string
 	atMs       float64
 	answeredMs float64 // infinite without a response
@@ -155,6 +155,8 @@ func kindOf(e event, to *url.URL) string {
 		return "renew"
 	case strings.HasPrefix(to.Path, wire.RouteRelease):
 		return "release"
+	case e.Method == http.MethodPut:
+		return "update"
 	case e.Method == http.MethodDelete:
 		return "farewell"
 	}
