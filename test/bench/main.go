@@ -13,6 +13,7 @@
 //	bench fleet       what a failover and a restart do under 1,000 separate clients
 //	bench replicas    what watchers on replicas cost the leader
 //	bench restart     the memory of a large store, and its restart after kill -9
+//	bench footprint   memory, a restart and the command line, beside etcd and the etcdctl in PATH
 //
 // Each prints its tables. With -reports, it also saves them and its plots.
 package main
@@ -79,15 +80,18 @@ func run(ctx context.Context, args []string) error {
 	commands := map[string]func(context.Context, *options) error{
 		"peers": peers, "protection": protection, "encryption": encryption, "overload": overload, "growth": growth, "endurance": endurance,
 		"restart": restart, "leases": leases, "connections": connections, "replicas": replicas, "registrations": registrations,
-		"fleet": fleets,
+		"fleet": fleets, "footprint": footprint,
 	}
 	if len(args) == 0 || commands[args[0]] == nil {
-		return errors.New("which of peers, protection, encryption, overload, connections, growth, endurance, leases, registrations, fleet, replicas, restart?")
+		return errors.New("which of peers, protection, encryption, overload, connections, growth, endurance, leases, registrations, fleet, replicas, restart, footprint?")
 	}
 	o := options{peers: peerNames, callers: []int{1, 64}, duration: 5 * time.Second, keys: 1_000_000}
 	if args[0] == "peers" {
 		o.callers, o.duration = nil, 10*time.Second // a busy node takes a snapshot in that time
 		o.keys = memoryKeys
+	}
+	if args[0] == "footprint" {
+		o.keys, o.duration = footprintKeys, time.Minute
 	}
 	if args[0] == "registrations" {
 		o.callers, o.duration = []int{1, 100, 1000}, 15*time.Second
@@ -106,7 +110,7 @@ func run(ctx context.Context, args []string) error {
 	f.DurationVar(&o.longTime, "long", 0, "how long to measure the rows steady, steady-no-id, held and memory\n(default: 12m, 12m, 5m and 150s)")
 	f.DurationVar(&o.etcdTime, "steady-etcd", 0, "how long to measure etcd, once for steady and steady-no-id (default: as long as those)")
 	f.Int64Var(&o.keys, "keys", o.keys, "`number` of keys of the large state")
-	f.Int64Var(&o.written, "written", 0, "`number` of those keys that the row memory overwrites (default: all)")
+	f.Int64Var(&o.written, "written", 0, "`number` of those keys that footprint and the row memory overwrite (default: all)")
 	f.Func("settings", "`list` of the settings of peers: zones, regions, loopback\n(default: all, and loopback gets half of -duration)",
 		o.setList(&o.settings, settingNames()))
 	f.Float64Var(&o.rate, "rate", 0, "`calls` a second in the rows fixed-write and fixed-read\n(default: half of the slowest store's highest rate)")

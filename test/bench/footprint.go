@@ -1,0 +1,241 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/internal/ops/load"
+)
+
+const (
+	footprintKeys  = 200_000
+	footprintBatch = 100 // keys in a transaction
+	footprintSize  = 256 // bytes of a value
+	footprintRest  = 15 * time.Second
+	footprintRate  = 800 // puts a second
+	footprintGets  = 31
+)
+
+// footprintSteps run in this order on one cluster. Each gives a row of the report.
+var footprintSteps = []struct {
+	label   string
+	measure func(*footprintRun, context.Context) (float64, error)
+}{
+	{fmt.Sprintf("resident MB of the largest node, %s after filling", footprintRest), (*footprintRun).fill},
+	{fmt.Sprintf("the same with %d puts a second", footprintRate), (*footprintRun).overwrite},
+	{"ms of processor time for `fencekv get` or `etcdctl get`", (*footprintRun).get},
+	{"ms from `kill -9` and restart of all nodes to the next write", (*footprintRun).restart},
+}
+
+// footprint measures what fencekv and etcd take from a machine while they are not busy. Only one
+// cluster runs at a time.
+func footprint(ctx context.Context, o *options) error {
+	p := &peersRun{options: *o, setting: loopback}
+	starters := p.starters(ctx, nil)
+	names := make([]string, len(starters))
+	found := map[string]figures{}
+	for range o.rounds {
+		for i, start := range starters {
+			err := alone(start, func(s store) error {
+				names[i] = s.name()
+				if found[s.name()] == nil {
+					found[s.name()] = figures{}
+				}
+				return measureFootprint(ctx, o, s.(plainStore), found[s.name()])
+			})
+			if err != nil {
+				return err
+			}
+		}
+	}
+
+	t := &table{}
+	fmt.Fprintf(t, "%s\n\n", machine())
+	head := []string{fmt.Sprintf("%d keys of %d bytes", o.keys, footprintSize), names[0]}
+	for _, other := range names[1:] {
+		head = append(head, other, "fencekv ÷ "+other)
+	}
+	t.head(head...)
+	for _, step := range footprintSteps {
+		ours := found[names[0]][step.label]
+		cells := []string{step.label, fmt.Sprintf("%.1f", median(ours))}
+		for _, other := range names[1:] {
+			theirs := found[other][step.label]
+			cells = append(cells, fmt.Sprintf("%.1f", median(theirs)), showRatio(ours, theirs))
+		}
+		t.row(cells...)
+	}
+	return t.publish(o.reports, "footprint")
+}
+
+// figures has a store's result of each round, by the label of the step.
+type figures map[string][]float64
+
+// measureFootprint adds one round to found.
+func measureFootprint(ctx context.Context, o *options, s plainStore, found figures) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	put, err := s.putter(ctx)
+	if err != nil {
+		return err
+	}
+	r := &footprintRun{options: o, store: s, put: put}
+	for _, step := range footprintSteps {
+		figure, err := step.measure(r, ctx)
+		if err != nil {
+			return fmt.Errorf("%s: %s: %w", s.name(), step.label, err)
+		}
+		fmt.Fprintf(os.Stderr, "%s: %s: %.1f\n", s.name(), step.label, figure)
+		found[step.label] = append(found[step.label], figure)
+	}
+	return nil
+}
+
+// footprintRun is one round on one store.
+type footprintRun struct {
+	*options
+	store plainStore
+	put   putFunc
+}
+
+func (r *footprintRun) fill(ctx context.Context) (megabytes float64, err error) {
+	w := work{clients: 4, duration: time.Hour, count: (r.keys + footprintBatch - 1) / footprintBatch, keys: r.keys}
+	var filled atomic.Int64
+	err = checkComplete(w.loop(ctx, func(ctx context.Context, _ int, _ string) error {
+		var keys []string
+		end := filled.Add(footprintBatch)
+		for i := end - footprintBatch; i < min(end, r.keys); i++ {
+			keys = append(keys, "bench/"+strconv.FormatInt(i, 10))
+		}
+		return r.put(ctx, keys...)
+	}))
+	if err != nil {
+		return 0, err
+	}
+	select {
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	case <-time.After(footprintRest):
+		return largestResident(r.store)
+	}
+}
+
+// overwrite returns the median of the second half of the run, because memory rises and falls with
+// each garbage collection.
+func (r *footprintRun) overwrite(ctx context.Context) (megabytes float64, err error) {
+	const parts = 10
+	w := work{clients: usualInFlight, rate: footprintRate, duration: r.duration / parts, keys: min(r.keys, cmp.Or(r.written, r.keys))}
+	samples := make([]float64, parts)
+	for i := range samples {
+		err := checkComplete(w.loop(ctx, func(ctx context.Context, _ int, key string) error { return r.put(ctx, key) }))
+		if err != nil {
+			return 0, err
+		}
+		if samples[i], err = largestResident(r.store); err != nil {
+			return 0, err
+		}
+	}
+	return median(samples[parts/2:]), nil
+}
+
+func (r *footprintRun) get(ctx context.Context) (milliseconds float64, err error) {
+	var times []time.Duration
+	for range footprintGets {
+		cmd := r.store.getCommand(ctx, "bench/0")
+		output, err := cmd.CombinedOutput()
+		if err != nil {
+			return 0, fmt.Errorf("%w: %s", err, output)
+		}
+		if len(output) < footprintSize {
+			return 0, fmt.Errorf("the output lacks the value: %q", output)
+		}
+		times = append(times, cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime())
+	}
+	return millis(median(times)), nil
+}
+
+func (r *footprintRun) restart(ctx context.Context) (milliseconds float64, err error) {
+	r.store.stop()
+	begin := time.Now()
+	err = r.store.start(ctx)
+	return millis(time.Since(begin)), err
+}
+
+// checkComplete returns an error if a run or one of its calls failed. It warns of calls that were not sent.
+func checkComplete(r result, err error) error {
+	if r.Missed > 0 {
+		fmt.Fprintf(os.Stderr, "%d calls were not sent, because the store was too slow\n", r.Missed)
+	}
+	if err == nil && r.Errors > 0 {
+		return fmt.Errorf("calls failed: %v", r.Codes)
+	}
+	return err
+}
+
+// plainStore can be used without fences. A fenced write would add a second key to etcd's memory.
+type plainStore interface {
+	store
+	// putter connects to the store. The result works until ctx ends or the store stops.
+	putter(ctx context.Context) (putFunc, error)
+	// getCommand returns the command line that prints the value of a key.
+	getCommand(ctx context.Context, key string) *exec.Cmd
+}
+
+// putFunc writes random values. For several keys it uses a transaction.
+type putFunc func(ctx context.Context, keys ...string) error
+
+func (s *fencekv) putter(ctx context.Context) (putFunc, error) {
+	c, err := client.New(s.config)
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { c.Close() })
+	return func(ctx context.Context, keys ...string) error {
+		if len(keys) == 1 {
+			_, err := c.Put(ctx, keys[0], load.RandomValue(footprintSize))
+			return err
+		}
+		var ops []client.Op
+		for _, key := range keys {
+			ops = append(ops, client.PutOp(key, load.RandomValue(footprintSize), client.Condition{}))
+		}
+		_, err := c.Txn(ctx, "bench/", ops)
+		return err
+	}, nil
+}
+
+func (s *etcd) putter(ctx context.Context) (putFunc, error) {
+	clients, err := s.clientsFor(ctx, route{})
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, keys ...string) error {
+		var ops []clientv3.Op
+		for _, key := range keys {
+			ops = append(ops, clientv3.OpPut(key, string(load.RandomValue(footprintSize))))
+		}
+		op := ops[0]
+		if len(ops) > 1 {
+			op = clientv3.OpTxn(nil, ops, nil)
+		}
+		_, err := clients[0].Do(ctx, op)
+		return err
+	}, nil
+}
+
+func (s *fencekv) getCommand(ctx context.Context, key string) *exec.Cmd {
+	return exec.CommandContext(ctx, s.binary, "get", key, "--addr", s.http[0], "-o", "raw")
+}
+
+func (s *etcd) getCommand(ctx context.Context, key string) *exec.Cmd {
+	return exec.CommandContext(ctx, "etcdctl", "get", key, "--endpoints", s.endpoints[0], "--print-value-only")
+}
