@@ -1,13 +1,6 @@
 package serve
 
-import (
-	"context"
-	"os"
-	"runtime/debug"
-	"runtime/metrics"
-	"sync"
-	"time"
-)
+import "time"
 
 // The garbage collector runs when the heap has grown by a percentage of the live data. No fixed
 // percentage fits: with 100, the default of Go, a small store would collect many times a second.
@@ -21,11 +14,6 @@ const (
 	maxGrowth = 400       // percent, while little is live
 	minGrowth = 35        // percent, however much is live
 	paceEvery = time.Second
-)
-
-const (
-	startHeap    = 1536 << 20 // bytes that get huge pages during the start, but at most a quarter of the memory
-	longestStart = time.Minute
 )
 
 // growthFor returns the percentage for a heap with this many live bytes.
@@ -53,60 +41,25 @@ func growthAt(live, allocated int64) int {
 const (
 	busyRate        = 32 << 20 // bytes in paceEvery, from which a node has no time to spare
 	leanGarbageTime = 2 * time.Second
-	leanGarbage     = 32 << 20 // bytes, at least
-	leanGrowth      = 10       // percent, at least
+	leanGarbage     = 8 << 20 // bytes, at least
+	leanGrowth      = 10      // percent, at least
 )
 
-// growthWith is growthAt for a heap of which so many bytes may have pointers, garbage included.
-func growthWith(live, allocated, scannable int64) int {
-	usual := growthAt(live, allocated)
+// One change wakes all connections at once, and a collection would delay them. So a node keeps space
+// for that burst. The size of the stacks shows how many connections there are.
+const (
+	burstPerStack = 8        // bytes for each byte of the stacks
+	burstGarbage  = 32 << 20 // bytes, at most
+)
+
+// growthWith is growthAt for a heap whose contents are known.
+func growthWith(heap heapStats, allocated int64) int {
+	usual := growthAt(heap.live, allocated)
 	if allocated >= busyRate {
 		return usual
 	}
-	percent := max(leanGarbage, scannable/2, allocated*int64(leanGarbageTime/paceEvery)) * 100 / max(live, 1)
+	burst := min(heap.stacks*burstPerStack, burstGarbage)
+	steady := allocated * int64(leanGarbageTime/paceEvery)
+	percent := max(leanGarbage, smallHeap-heap.live, heap.scannable/2, burst, steady) * 100 / max(heap.live, 1)
 	return int(min(max(percent, leanGrowth), int64(usual)))
-}
-
-// adviseOnce guards adviseHugePages. A second call would touch all the memory of the first.
-var adviseOnce sync.Once
-
-// paceCollector adjusts the percentage to the heap in the background, until ctx ends. Call replayed
-// when the node has built its state. It does nothing if GOGC is set.
-func paceCollector(ctx context.Context, memory int64) (replayed func()) {
-	if os.Getenv("GOGC") != "" {
-		return func() {}
-	}
-	begin := time.Now()
-	trimAdvice := func() {}
-	adviseOnce.Do(func() { trimAdvice = adviseHugePages(min(startHeap, memory/4)) })
-	starting, started := context.WithTimeout(ctx, longestStart)
-	go pace(ctx)
-	go func() {
-		<-starting.Done()
-		trimAdvice()
-		debug.FreeOSMemory() // Go would keep the garbage of the start resident for minutes
-	}()
-	// The callers who have waited for the start are served before the first collection.
-	return func() { time.AfterFunc(time.Since(begin)/4, started) }
-}
-
-// pace keeps the percentage at what growthWith returns, until ctx ends. It follows a rising rate of
-// allocations at once, and a falling one slowly. A start allocates much.
-func pace(ctx context.Context) {
-	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/scan/heap:bytes"}}
-	current, rate, before := 0, int64(garbage), int64(0)
-	for tick := time.Tick(paceEvery); ; {
-		metrics.Read(heap)
-		live, total := int64(heap[0].Value.Uint64()), int64(heap[1].Value.Uint64())
-		rate, before = max(total-before, rate/4*3), total
-		if percent := growthWith(live, rate, int64(heap[2].Value.Uint64())); percent != current {
-			debug.SetGCPercent(percent)
-			current = percent
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick:
-		}
-	}
 }

@@ -47,7 +47,7 @@ func TestGrowthFollowsPointers(t *testing.T) {
 		"calm, many pointers": {10 << 20, 200 << 20, calmGrowth},
 		"busy, few pointers":  {200 << 20, 30 << 20, growthFor(live)},
 	} {
-		if got := growthWith(live, c.allocated, c.scannable); got != c.want {
+		if got := growthWith(heapStats{live: live, scannable: c.scannable}, c.allocated); got != c.want {
 			t.Errorf("%s: %d %%, want %d", name, got, c.want)
 		}
 	}

@@ -1,0 +1,96 @@
+package serve
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// Go returns free memory slowly, and Linux fills the holes in huge pages again. So a node that has
+// become calm shrinks its heap once. make bench NAME=footprint shows the effect.
+const (
+	calmTime    = 10 * time.Second // below busyRate, before a node counts as calm
+	shrinkEvery = time.Minute      // at most, so that a series of bursts doesn't pay for each
+	smallHeap   = 32 << 20         // bytes that are not worth shrinking, and get no huge pages
+)
+
+// heapStats describes a heap, in bytes.
+type heapStats struct {
+	live      int64 // at the last collection
+	allocated int64 // since the process started
+	scannable int64 // may have pointers, garbage included
+	stacks    int64 // of all goroutines
+	resident  int64 // objects, garbage, and free pages that the system has not got back
+}
+
+// pacedHeap is what a pacer controls.
+type pacedHeap interface {
+	stats() heapStats
+	// nextCollection returns a channel that is closed after the next garbage collection.
+	nextCollection() <-chan struct{}
+	setGrowth(percent int)
+	// shrink ends huge pages, collects garbage, and returns all free memory to the system.
+	shrink()
+	// expand asks for huge pages again.
+	expand()
+}
+
+// pacer fits a heap to the rate of allocations. It follows a rising rate at once, and a falling one
+// within calmTime. Rates are bytes in paceEvery.
+type pacer struct {
+	heap pacedHeap
+
+	counted int64   // heapStats.allocated at the last tick
+	recent  []int64 // the rate at each tick in calmTime
+	rate    int64   // smoothed
+	percent int
+
+	shrunk   bool // and not busy since
+	shrunkAt time.Time
+}
+
+// pace controls heap until ctx ends.
+func pace(ctx context.Context, heap pacedHeap) {
+	p := &pacer{heap: heap, recent: make([]int64, calmTime/paceEvery)}
+	p.record(garbage) // a start allocates much
+	tick := time.Tick(paceEvery)
+	collected := heap.nextCollection()
+	for stats := heap.stats(); ; {
+		p.adjust(stats)
+		select {
+		case <-ctx.Done():
+			return
+		case <-collected: // a burst would cause many more collections before the next tick
+			collected = heap.nextCollection()
+			stats = heap.stats()
+		case <-tick:
+			stats = heap.stats()
+			p.record(stats.allocated - p.counted)
+			p.counted = stats.allocated
+		}
+	}
+}
+
+// record adds the rate of one tick.
+func (p *pacer) record(rate int64) {
+	p.recent = append(p.recent[1:], rate)
+	p.rate = min(max(rate, p.rate/4*3), slices.Max(p.recent))
+}
+
+func (p *pacer) adjust(stats heapStats) {
+	rate := max(p.rate, stats.allocated-p.counted)
+	if percent := growthWith(stats, rate); percent != p.percent {
+		p.heap.setGrowth(percent)
+		p.percent = percent
+	}
+	calm := max(rate, slices.Max(p.recent)) < busyRate
+	worthwhile := stats.resident > smallHeap && time.Since(p.shrunkAt) >= shrinkEvery
+	switch {
+	case p.shrunk && !calm:
+		p.heap.expand()
+		p.shrunk = false
+	case !p.shrunk && calm && worthwhile:
+		p.heap.shrink()
+		p.shrunk, p.shrunkAt = true, time.Now()
+	}
+}
