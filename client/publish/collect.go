@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
@@ -129,7 +130,7 @@ func (s *Store) survey(ctx context.Context, key string, token uint64, recorded b
 		if referenced[u.id] || publishable || young(u.modified) || young(replaced) || young(origin.restoredAt) {
 			continue
 		}
-		named, err := s.referenced(ctx, uploadID.FindString(u.id)) // only this shows that nobody names it
+		named, err := s.referenced(ctx, uploadID().FindString(u.id)) // only this shows that nobody names it
 		if err != nil {
 			return nil, err
 		}
@@ -151,7 +152,7 @@ func (s *Store) Keys(ctx context.Context, prefix string) ([]string, error) {
 	err := s.bucket.List(ctx, wire.KeyPath(prefix), func(object string, _ int64, _ time.Time) error {
 		dir, name := path.Split(object)
 		key, err := url.PathUnescape(strings.TrimSuffix(dir, "/"))
-		if err == nil && directory(key) == dir && uploadName.MatchString(name) {
+		if err == nil && directory(key) == dir && uploadName().MatchString(name) {
 			found[key] = true
 		}
 		return nil
@@ -174,14 +175,16 @@ type upload struct {
 }
 
 // uploadName matches the names that Publish gives, and the temporary ones that buckets derive.
-var uploadName = regexp.MustCompile(`^([1-9][0-9]{0,19})-(` + uploadID.String() + `(?:\.[0-9a-z]+\.(?:part|tmp))?)$`)
+var uploadName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^([1-9][0-9]{0,19})-(` + uploadID().String() + `(?:\.[0-9a-z]+\.(?:part|tmp))?)$`)
+})
 
 // uploads lists the uploads of a key. It ignores objects with other names.
 func (s *Store) uploads(ctx context.Context, key string) (all []upload, err error) {
 	prefix := directory(key)
 	err = s.bucket.List(ctx, prefix, func(path string, _ int64, modified time.Time) error {
 		name := strings.TrimPrefix(path, prefix)
-		parts := uploadName.FindStringSubmatch(name)
+		parts := uploadName().FindStringSubmatch(name)
 		if parts == nil {
 			return nil
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"regexp"
+	"sync"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -14,7 +15,9 @@ import (
 var (
 	// uploadID matches the part of an upload's name after the token. Release 0.1.0 wrote its
 	// request IDs with dashes.
-	uploadID = regexp.MustCompile(`[0-9a-f]{8}(?:-?[0-9a-f]{4}){3}-?[0-9a-f]{12}-[0-9a-f]{64}`)
+	uploadID = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`[0-9a-f]{8}(?:-?[0-9a-f]{4}){3}-?[0-9a-f]{12}-[0-9a-f]{64}`)
+	})
 	// neverEscaped matches text that looks the same in JSON, YAML and URLs.
 	neverEscaped = regexp.MustCompile(`[A-Za-z0-9._-]+`)
 )
@@ -67,7 +70,7 @@ func (s *Store) search(ctx context.Context, text string) (map[string]bool, error
 		if err != nil {
 			return nil, err
 		}
-		for _, id := range uploadID.FindAll(value, -1) {
+		for _, id := range uploadID().FindAll(value, -1) {
 			ids[string(id)] = true
 		}
 	}

@@ -2,6 +2,7 @@
 package javascript
 
 import (
+	"bytes"
 	"embed"
 	"io/fs"
 	"strings"
@@ -14,22 +15,35 @@ var files embed.FS
 var Source = join()
 
 // join needs each import on one line, and no name at the top level of two files.
+// It runs at the start of every command, so it avoids copies (make bench NAME=footprint).
 func join() string {
+	names, _ := fs.Glob(files, "lib/*.js") // the pattern is valid
+	names = append(names, "fencekv.js")
 	var all strings.Builder
-	parts, _ := fs.Glob(files, "lib/*.js") // the pattern is valid
-	for _, name := range append(parts, "fencekv.js") {
+	all.Grow(sizeOf(names))
+	for _, name := range names {
 		text, _ := files.ReadFile(name) // it is embedded
-		for line := range strings.Lines(string(text)) {
-			switch statement, _, links := strings.Cut(line, ` from "./`); {
-			case links && strings.HasPrefix(line, "export "):
-				all.WriteString(statement + ";\n")
+		for line := range bytes.Lines(text) {
+			declaration, exports := bytes.CutPrefix(line, []byte("export "))
+			switch statement, _, links := bytes.Cut(line, []byte(` from "./`)); {
+			case links && exports:
+				all.Write(statement)
+				all.WriteString(";\n")
 			case links:
 			case name == "fencekv.js":
-				all.WriteString(line)
+				all.Write(line)
 			default:
-				all.WriteString(strings.TrimPrefix(line, "export "))
+				all.Write(declaration)
 			}
 		}
 	}
 	return all.String()
+}
+
+func sizeOf(names []string) (size int) {
+	for _, name := range names {
+		info, _ := fs.Stat(files, name) // it is embedded
+		size += int(info.Size())
+	}
+	return size
 }

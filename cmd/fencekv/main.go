@@ -7,8 +7,6 @@ import (
 	"os"
 	_ "time/tzdata" // for the periods of jobs on systems without time zones, such as our image
 
-	_ "golang.org/x/crypto/x509roots/fallback" // for systems without root certificates, such as our image
-
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 )
 

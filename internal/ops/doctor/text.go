@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 	"unicode"
 	"unicode/utf8"
@@ -44,7 +45,9 @@ func (r *Report) String() string {
 }
 
 // unbroken matches what stays on one line: a command, so that it can be copied, or a word that fits.
-var unbroken = regexp.MustCompile("`[^`]{1,57}`\\S?|\\S{1,60}")
+var unbroken = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile("`[^`]{1,57}`\\S?|\\S{1,60}")
+})
 
 func writeAdvice(b *strings.Builder, advice string) {
 	writeParagraph(b, fmt.Sprintf("%*s", margin, "-> "), advice)
@@ -59,7 +62,7 @@ func printable(text string) string {
 func writeParagraph(b *strings.Builder, label, text string) {
 	text = strings.ReplaceAll(text, "\n", ". ") // the second line of an error is a new sentence
 	var line string
-	for _, word := range unbroken.FindAllString(printable(text), -1) {
+	for _, word := range unbroken().FindAllString(printable(text), -1) {
 		if margin+utf8.RuneCountInString(line+word) > columns {
 			fmt.Fprintf(b, "%-*s%s\n", margin, label, strings.TrimSpace(line))
 			label, line = "", ""

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -19,15 +20,20 @@ const completionTime = 700 * time.Millisecond
 
 // plainWord matches names that mean nothing special to a shell, a terminal or the flag parser. Other
 // people choose the names in the store, so completion offers only these.
-var plainWord = regexp.MustCompile(`^[\pL\pN_./][\pL\pN_./:=@+-]*$`)
+var plainWord = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[\pL\pN_./][\pL\pN_./:=@+-]*$`)
+})
 
 // AddFlagCompletions completes the flags whose value is a name in the store.
 func AddFlagCompletions(a *App, root *cobra.Command) {
+	completions := map[string]cobra.CompletionFunc{"prefix": CompleteKeys(a), "from-prefix": CompleteKeys(a), "resource": CompleteLocks(a)}
 	Walk(root, func(cmd *cobra.Command) {
-		// These fail for commands without the flag.
-		_ = cmd.RegisterFlagCompletionFunc("prefix", CompleteKeys(a))
-		_ = cmd.RegisterFlagCompletionFunc("from-prefix", CompleteKeys(a))
-		_ = cmd.RegisterFlagCompletionFunc("resource", CompleteLocks(a))
+		for name, complete := range completions {
+			// To look for a missing flag, cobra would copy all global flags, which slows down each start.
+			if cmd.Flags().Lookup(name) != nil || cmd.PersistentFlags().Lookup(name) != nil {
+				_ = cmd.RegisterFlagCompletionFunc(name, complete) // fails if the command has its own
+			}
+		}
 	})
 }
 
@@ -106,7 +112,7 @@ func completeNames(a *App, find func(ctx context.Context, c *Caller, typed strin
 		ctx, cancel := context.WithTimeout(cmd.Context(), a.Flags.Timeout)
 		defer cancel()
 		names := slices.DeleteFunc(find(ctx, c, typed), func(name string) bool {
-			return !strings.HasPrefix(name, typed) || !plainWord.MatchString(name)
+			return !strings.HasPrefix(name, typed) || !plainWord().MatchString(name)
 		})
 		if slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, "/") }) {
 			directive |= cobra.ShellCompDirectiveNoSpace

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"sync"
 	"text/template"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
@@ -65,7 +66,9 @@ func Execute(ctx context.Context, t *template.Template, keys *Keys, limits Limit
 }
 
 // quotedValue matches those messages of the template package that end in a value.
-var quotedValue = regexp.MustCompile(`(?s)(>: (?:error calling \w+: )?(?:range can't iterate over|if/with can't use|can't use|non-comparable types?|index out of range|invalid slice index))[: ].*`)
+var quotedValue = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?s)(>: (?:error calling \w+: )?(?:range can't iterate over|if/with can't use|can't use|non-comparable types?|index out of range|invalid slice index))[: ].*`)
+})
 
 // withoutValue removes the value from an error, because it may be made of a secret. Our own functions
 // quote none. The key that was read last helps to find it.
@@ -73,7 +76,7 @@ func withoutValue(err error, lastKey string) error {
 	if _, ok := errors.AsType[template.ExecError](err); !ok {
 		return err
 	}
-	text := quotedValue.ReplaceAllString(err.Error(), "$1 (the value is not shown)")
+	text := quotedValue().ReplaceAllString(err.Error(), "$1 (the value is not shown)")
 	if lastKey != "" {
 		text += "\nThe last key that the template read is " + textfile.Quote(lastKey)
 	}

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"text/template"
 	"unicode/utf8"
 
@@ -35,7 +36,7 @@ func textFunctions() template.FuncMap {
 		"shellQuote": shellQuote,
 		"toLower":    changeCase(strings.ToLower),
 		"toUpper":    changeCase(strings.ToUpper),
-		"toTitle":    func(v any) string { return wordStart.ReplaceAllStringFunc(textOf(v), strings.ToTitle) },
+		"toTitle":    func(v any) string { return wordStart().ReplaceAllStringFunc(textOf(v), strings.ToTitle) },
 		"trimSpace":  func(v any) string { return strings.TrimSpace(textOf(v)) },
 		"trim":       func(characters string, v any) string { return strings.Trim(textOf(v), characters) },
 		"trimPrefix": func(prefix string, v any) string { return strings.TrimPrefix(textOf(v), prefix) },
@@ -58,7 +59,9 @@ func textFunctions() template.FuncMap {
 }
 
 // wordStart matches the first letter of a word, with the character before it.
-var wordStart = regexp.MustCompile(`(^|[^\pL\pM\pN_'])\pL`)
+var wordStart = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(^|[^\pL\pM\pN_'])\pL`)
+})
 
 // textOf returns v as a template prints it.
 func textOf(v any) string {
