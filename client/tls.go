@@ -19,7 +19,7 @@ type TLSFiles struct {
 	Key  string // the private key of Cert
 }
 
-// rereadAfter is how long a transport uses its files before it reads them again.
+// rereadAfter is how long a transport uses its files before it looks for a change.
 const rereadAfter = time.Second
 
 // NewTransport returns the transport that a Client uses by default. Use it if you want to wrap that
@@ -27,6 +27,7 @@ const rereadAfter = time.Second
 func NewTransport(files TLSFiles) (http.RoundTripper, error) { return newTransport(files, nil) }
 
 func newTransport(files TLSFiles, dial dialFunc) (http.RoundTripper, error) {
+	stamp := certs.Files(files).Stamp(time.Now())
 	content, err := certs.Files(files).Load(nil)
 	if err != nil {
 		return nil, err
@@ -38,7 +39,7 @@ func newTransport(files TLSFiles, dial dialFunc) (http.RoundTripper, error) {
 	if files == (TLSFiles{}) {
 		return current, nil
 	}
-	return &fileTransport{files: certs.Files(files), read: time.Now(), content: content, current: current}, nil
+	return &fileTransport{files: certs.Files(files), read: time.Now(), stamp: stamp, content: content, current: current}, nil
 }
 
 // fileTransport uses a new http.Transport when the files have changed. So later requests never use
@@ -46,8 +47,9 @@ func newTransport(files TLSFiles, dial dialFunc) (http.RoundTripper, error) {
 type fileTransport struct {
 	files certs.Files
 
-	mu      sync.Mutex // guards the fields below
-	read    time.Time  // when the files were last read
+	mu      sync.Mutex  // guards the fields below
+	read    time.Time   // when the files were last checked
+	stamp   certs.Stamp // of content
 	content *certs.Content
 	current *http.Transport
 }
@@ -70,8 +72,16 @@ func (t *fileTransport) latest() *http.Transport {
 		return t.current
 	}
 	t.read = time.Now()
-	// On an error, keep what works. Somebody may be replacing the files right now.
-	if content, err := t.files.Load(t.content); err == nil && content != t.content {
+	stamp := t.files.Stamp(time.Now())
+	if stamp.Matches(t.stamp) {
+		return t.current
+	}
+	content, err := t.files.Load(t.content)
+	if err != nil { // keep what works. Somebody may be replacing the files right now
+		return t.current
+	}
+	t.stamp = stamp
+	if content != t.content {
 		t.current.CloseIdleConnections()
 		next := newHTTPTransport(content)
 		next.DialContext = t.current.DialContext
