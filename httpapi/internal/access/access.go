@@ -327,6 +327,9 @@ func (a *Checker) Admit(c *call.Call, checkRights func(*call.Call) error) (time.
 			caller.Limits.Rate, caller.OnlyForRecords = rate, true
 		}
 	}
+	if write && fsm.IsReport(c.Arg) {
+		c.Ticket.CountAsReport(c.Arg)
+	}
 	return c.Ticket.Admit(caller, write)
 }
 

@@ -53,6 +53,8 @@ type Gate struct {
 	builders semaphore // of long lists
 	spare    *sparePlaces
 
+	deliveries *deliveries
+
 	// By principal.
 	inFlight        inUse[string] // requests, without those that wait
 	holdersInFlight inUse[string] // the same for renewals and releases
@@ -79,7 +81,7 @@ type Gate struct {
 // NewGate returns a gate. When draining ends, it stops delaying refusals.
 func NewGate(draining context.Context, limits Limits) *Gate {
 	return &Gate{
-		limits: limits, draining: draining, spare: newSparePlaces(limits),
+		limits: limits, draining: draining, spare: newSparePlaces(limits), deliveries: newDeliveries(),
 		maxDelayed: memory.Share(maxDelayed*delayedBytes, 16) / delayedBytes,
 		bodies: memoryLimit{
 			name: "bodies", what: "long request bodies", most: limits.Bodies, mostOfOne: limits.Bodies / 4,
@@ -103,13 +105,14 @@ func NewGate(draining context.Context, limits Limits) *Gate {
 type Usage struct {
 	Requests, Watchers, Links int64
 	BodyBytes, ListBytes      int64
+	AwaitingDelivery          int64
 }
 
 // Usage returns what the node uses now.
 func (g *Gate) Usage() Usage {
 	return Usage{
 		Requests: g.requests.Load(), Watchers: g.waiting[ForChanges].Load(), Links: g.waiting[ForCalls].Load(),
-		BodyBytes: g.bodies.used.Load(), ListBytes: g.lists.Load(),
+		BodyBytes: g.bodies.used.Load(), ListBytes: g.lists.Load(), AwaitingDelivery: g.deliveries.waiting.Load(),
 	}
 }
 

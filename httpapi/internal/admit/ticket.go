@@ -44,6 +44,7 @@ type Ticket struct {
 	entered  bool // counts for the node: in Gate.requests, or in Gate.waiting
 	wait     Wait
 	admitted bool
+	consumer string // whose report it writes; may be empty
 
 	principal string       // whose rate and memory it uses; empty for none
 	inFlight  bool         // counts as a request of principal
@@ -117,6 +118,7 @@ func (t *Ticket) Release() {
 	t.endInFlight()
 	t.EndStranger()
 	t.endWatch()
+	t.endReport()
 	t.EndBuilding()
 	t.reserve(&g.bodies, &t.body, 0)
 	t.reserve(&g.answers, &t.answer, 0)

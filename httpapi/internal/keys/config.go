@@ -114,7 +114,7 @@ func (s *Configs) respond(w http.ResponseWriter, c *call.Call, q *configQuery) e
 		return send(state, read)
 	}
 	return s.watches.longPoll(w, c, poll{
-		wait: q.wait, send: send,
+		wait: q.wait, send: send, consumer: q.consumer,
 		isKnown:  func(state *fsm.State) bool { return look(state) == nil && view.isIn(q.known) },
 		concerns: func(change fsm.Change) bool { return q.consumer != "" || mayChangeTree(change) },
 		prefixes: func() []string {

@@ -22,6 +22,7 @@ const maxKeyWait = 10 * time.Minute
 type poll struct {
 	prefixes func() []string // to watch, after isKnown; at least one
 	wait     time.Duration
+	consumer string                // the key at which the caller reports on each response; may be empty
 	concerns func(fsm.Change) bool // a change under them may be news
 	isKnown  func(*fsm.State) bool // the caller has what the state would give it
 	send     func(*fsm.State, wire.Read) error
@@ -51,19 +52,25 @@ func (s *Watches) longPoll(w http.ResponseWriter, c *call.Call, q poll) error {
 	defer cancel()
 	expired, stop := c.Permission.Expired()
 	defer stop()
-	for over := false; ; {
+	s.Gate.EndDelivery(q.consumer)
+	for over, woken := false, false; ; woken = true {
 		if !acceptsStale(c) {
 			if err := s.catchUp(c.Context()); err != nil {
 				return err
 			}
 		}
 		state, read, err := s.States.Read(w, c)
+		if err == nil && q.consumer != "" && woken && !over {
+			s.Gate.BeginDelivery(ctx, q.consumer)
+			state, read, err = s.States.Refresh(w, c, read) // the change may have been undone meanwhile
+		}
 		if err != nil {
 			return err
 		}
 		if over || !q.isKnown(state) {
 			return q.send(state, read)
 		}
+		s.Gate.EndDelivery(q.consumer)
 		over = !s.waitForChange(ctx, c, q, state.Revision(), expired)
 	}
 }

@@ -3,6 +3,7 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/fencekv/fencekv/httpapi/internal/admit"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -13,7 +14,7 @@ type Configs struct {
 	Failures   *prometheus.CounterVec
 }
 
-func newConfigs(registry *prometheus.Registry) Configs {
+func newConfigs(registry *prometheus.Registry, gate *admit.Gate) Configs {
 	m := Configs{
 		Merges: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "fencekv_config_merges_total", Help: "Documents merged from layers. Consumers that get the same keys share one.",
@@ -28,6 +29,8 @@ func newConfigs(registry *prometheus.Registry) Configs {
 	for _, code := range []wire.Code{wire.CodeKeyNotFound, wire.CodeLimitExceeded, wire.CodeCompacted} {
 		m.Failures.WithLabelValues(string(code))
 	}
-	registry.MustRegister(m.Merges, m.CacheBytes, m.Failures)
+	registry.MustRegister(m.Merges, m.CacheBytes, m.Failures, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "fencekv_config_waiting", Help: "Consumers that wait for a change until others have reported on it.",
+	}, func() float64 { return float64(gate.Usage().AwaitingDelivery) }))
 	return m
 }

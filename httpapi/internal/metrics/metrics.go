@@ -84,7 +84,7 @@ func New(cfg *Config, gate *admit.Gate) *Set {
 		}),
 	}
 	m.Decisions = newDecisionCounter(m.Registry)
-	m.Configs = newConfigs(m.Registry)
+	m.Configs = newConfigs(m.Registry, gate)
 	// Prometheus sees no increase in a series that begins at 1.
 	for _, info := range wire.Codes() {
 		m.problems.WithLabelValues(string(info.Code))

@@ -55,6 +55,16 @@ func (s Reader) Read(w http.ResponseWriter, c *call.Call) (*fsm.State, wire.Read
 	return s.Describe(w, c, state, ageMs)
 }
 
+// Refresh replaces the result of Read by this node's newest state. That has all the same writes, so it needs no
+// second question to the leader.
+func (s Reader) Refresh(w http.ResponseWriter, c *call.Call, last wire.Read) (*fsm.State, wire.Read, error) {
+	state, ageMs := s.Stale()
+	if last.AgeMs == nil {
+		ageMs = nil
+	}
+	return s.Describe(w, c, state, ageMs)
+}
+
 // Stale returns this node's own state, and how old it may be.
 func (s Reader) Stale() (state *fsm.State, ageMs *int64) {
 	state, age := s.Node.Stale()
