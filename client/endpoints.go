@@ -39,6 +39,9 @@ type endpoints struct {
 	listed    []target       // those of urls
 	current   target         // the listed one to use for calls that don't go to the leader
 	leader    target         // zero if it is not known
+	// kept is the only target for following until keptUntil, see way_crowd.go.
+	kept      target
+	keptUntil time.Time
 	// left says when calls have moved on from the targets that have served none since.
 	left map[target]time.Time
 	// named is the leader in the last answer, and trusted is its URL if calls may go there.
@@ -98,7 +101,7 @@ func (e *endpoints) targetsOf(urls ...string) (all []target) {
 func (e *endpoints) next(r routing, tried []target) (next target, more bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if r.only == "" && len(tried) == 0 { // the usual case, without allocations
+	if r.only == "" && len(tried) == 0 && !e.keeps(r) { // the usual case, without allocations
 		if next = e.current; e.leaderFirst(r) {
 			next = e.leader
 		}
@@ -124,6 +127,8 @@ func (e *endpoints) untried(r routing, tried []target) []target {
 	if r.only != "" {
 		all = e.targetsOf(r.only)
 		slices.SortStableFunc(all, func(a, b target) int { return e.health[a].failed.Compare(e.health[b].failed) })
+	} else if e.keeps(r) {
+		all = []target{e.kept}
 	} else {
 		i := slices.Index(e.listed, e.current)
 		all = slices.Concat(e.listed[i:], e.listed[:i])
@@ -170,7 +175,7 @@ func (e *endpoints) switchFrom(failed target, why error) {
 	if e.leader == failed {
 		e.leader = target{}
 	}
-	if e.current == failed {
+	if e.current == failed && !e.isKeptLocked(failed) {
 		e.left[failed] = time.Now()
 		e.current = e.listed[(slices.Index(e.listed, failed)+1)%len(e.listed)]
 	}

@@ -115,8 +115,7 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 			if busyUntil = conn.advancedTo(sent).Add(l.hedgeAfter()); now.Before(busyUntil) {
 				continue
 			}
-			if l.isOnlyBusy(node) {
-				busyUntil = now.Add(l.hedgeAfter())
+			if busyUntil = now.Add(l.patienceWith(node, sent)); now.Before(busyUntil) {
 				continue
 			}
 			if due[next].IsZero() {

@@ -208,7 +208,7 @@ func (l *Lease) noteRenewal(node target, a *Answer, err error) error {
 	if err == nil {
 		remainingMs, err = decodeRemainingMs(a)
 	}
-	ownFault := errors.Is(err, errPaused) || l.ctx.Err() != nil // each new report cancels the last one's renewal
+	ownFault := errors.Is(err, errPaused) || l.ctx.Err() != nil // a report's new lease cancels the old one's renewal
 	if err != nil && !leaseEnded(err) && !ownFault {
 		l.client.endpoints.switchFrom(node, err)
 	}

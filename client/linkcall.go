@@ -41,6 +41,8 @@ type linkCall struct {
 	stream *link.Stream
 }
 
+func (call *linkCall) isPatient() bool { return !call.lastDeadline.IsZero() }
+
 var errNotCompact = errors.New("the call has no compact form")
 
 // sendCompact sends op in its compact form, and waits for the beginning of the answer.

@@ -74,11 +74,13 @@ type linkConn struct {
 	received   uint64      // number of frames
 	responded  bool        // to any call
 	askedAt    time.Time   // when the first call since the last frame was sent; zero if there is none
+	follows    bool        // it has had a patient call
+	heardAt    time.Time   // when the last frame arrived, if it follows
 	renewed    roundTrip   // of the renewal that has succeeded last
 	quiet      int         // ping intervals since the last frame, while answers are due
 	idle       int         // ping intervals without a call
 	pinger     *time.Timer // runs checkSilence
-	pingerDue  time.Time
+	pingerDue  time.Time   // zero while pinger rests
 	expirer    *time.Timer // runs expireCalls
 	expireAt   time.Time   // when expirer fires; zero if it doesn't
 }
@@ -156,6 +158,8 @@ func (c *linkConn) queue(call *linkCall, kind link.Kind, payload []byte) {
 	c.wanted++
 	if !call.unhurried {
 		c.unanswered++
+		c.follows = c.follows || call.isPatient()
+		c.wakePinger(call.isPatient())
 	}
 	c.expireBy(call.deadline)
 	c.frames.Queue(link.Frame{Kind: kind, ID: call.id, Payload: payload})
@@ -214,6 +218,13 @@ func (c *linkConn) isSilent() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.lostCall.Load() || !c.askedAt.IsZero() && time.Since(c.askedAt) >= minSilence
+}
+
+// isHeardSince reports whether a node that is followed has sent anything since t.
+func (c *linkConn) isHeardSince(t time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.heardAt.Before(t)
 }
 
 // hasResponded reports whether the node has begun a response to any call.
@@ -280,15 +291,33 @@ func (c *linkConn) checkSilence() {
 	if c.quiet == 2 { // the first interval may have been short
 		c.frames.Send(link.Frame{Kind: link.KindPing})
 	}
-	c.pingerDue = time.Now().Add(pingInterval)
-	c.pinger.Reset(pingInterval)
+	c.pingerDue = time.Time{}
+	if c.unanswered > 0 || len(c.calls) == 0 { // a fleet has thousands of links with only a poll
+		c.wakePinger(false)
+	}
 }
 
 // The callers of the methods below hold c.mu.
 
+// wakePinger makes sure that checkSilence runs. For a patient call the ping follows after exactly one interval, so
+// that a busy node can respond to it before a report gets a copy.
+func (c *linkConn) wakePinger(isPatient bool) {
+	restarts := isPatient && c.quiet == 0
+	if restarts {
+		c.quiet = 1
+	}
+	if restarts || c.pingerDue.IsZero() {
+		c.pingerDue = time.Now().Add(pingInterval)
+		c.pinger.Reset(pingInterval)
+	}
+}
+
 func (c *linkConn) receive(f link.Frame) error {
 	c.received++
 	c.quiet, c.askedAt = 0, time.Time{}
+	if c.follows {
+		c.heardAt = time.Now()
+	}
 	if c.lostCall.Load() { // a store for each frame would cost more
 		c.lostCall.Store(false)
 	}
@@ -360,6 +389,7 @@ func (c *linkConn) noteAnswer(call *linkCall) {
 // end forgets a call that the node has ended.
 func (c *linkConn) end(call *linkCall, err error) {
 	delete(c.calls, call.id)
+	c.wakePinger(false)
 	c.noteAnswer(call)
 	call.lane.calls++
 	call.lane.bytes += call.cost

@@ -173,7 +173,7 @@ func (l *LiveConfig[T]) start(ctx context.Context) error {
 func (l *LiveConfig[T]) useCache() bool {
 	saved, err := l.cache.read(l.options.StrictCache)
 	if saved != nil && !l.isRefused(*saved) {
-		l.reporter.hide(saved.values(nil))
+		l.reporter.hide(saved.JSON)
 		err = l.use(*saved).why
 	}
 	if err != nil {
@@ -212,7 +212,7 @@ func (l *LiveConfig[T]) receive(a *configAnswer) {
 		l.retries.first = nil
 	}
 	document := configDocument{a.Digest, a.Document, a.Origins}
-	tree := &Tree{Revision: a.Revision, Held: a.Held, Keys: document.values(a.Origins)}
+	tree := subject{&Tree{Revision: a.Revision, Held: a.Held}, &document}
 	before := l.refusal
 	isNew := !l.bindsAlike(document, before.document)
 	switch {
@@ -223,7 +223,7 @@ func (l *LiveConfig[T]) receive(a *configAnswer) {
 		l.refusal = configRefusal{}
 	default:
 		if isNew { // a rollout must not miss the refusal
-			l.reporter.Trying(tree)
+			l.reporter.trying(tree)
 		}
 		l.refusal = l.use(document)
 	}
@@ -249,23 +249,23 @@ func (l *LiveConfig[T]) receive(a *configAnswer) {
 			l.warn(fmt.Errorf("can't write the cache %s, so a start during an outage won't have these values: %w", l.options.Cache, err))
 		}
 	}
-	l.reporter.Healthy(tree)
+	l.reporter.set(wire.ConsumerHealthy, tree, "")
 }
 
-func (l *LiveConfig[T]) reportRefusal(tree *Tree, why error) {
+func (l *LiveConfig[T]) reportRefusal(tree subject, why error) {
 	if l.retries.delaysRefusal() {
-		l.reporter.Trying(tree)
+		l.reporter.trying(tree)
 		return
 	}
 	l.reportFirstFailure()
-	l.reporter.Refused(tree, why)
+	l.reporter.set(wire.ConsumerRefused, tree, fmt.Sprint(why))
 }
 
 // reportFirstFailure keeps rollouts from blaming a change that has arrived during the retries.
 func (l *LiveConfig[T]) reportFirstFailure() {
 	if first := l.retries.first; first != nil {
 		l.retries.first = nil
-		l.reporter.Refused(first.tree, first.why)
+		l.reporter.set(wire.ConsumerRefused, first.tree, fmt.Sprint(first.why))
 	}
 }
 

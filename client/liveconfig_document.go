@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"reflect"
 	"strings"
 
@@ -28,11 +29,21 @@ func (d configDocument) equals(other configDocument) bool {
 	return d.Digest == other.Digest && (bytes.Equal(d.JSON, other.JSON) || reflect.DeepEqual(d.parse(), other.parse()))
 }
 
-// values returns the values by their keys, so that a Reporter can hide them. origins is that of the response. A
-// name inside a JSON value may be a secret, so without origins each field at the top counts as one value.
-func (d configDocument) values(origins map[string]string) map[string]TreeKey {
+func (d configDocument) isSameText(other *configDocument) bool {
+	return bytes.Equal(d.JSON, other.JSON) && maps.Equal(d.Origins, other.Origins)
+}
+
+// size returns about how much memory d takes.
+func (d configDocument) size() int {
+	const ofDocument, ofOrigin = 256, 96
+	return ofDocument + len(d.JSON) + ofOrigin*len(d.Origins)
+}
+
+// values returns the values by their keys, so that a Reporter can hide them. A name inside a JSON value may be a
+// secret, so without origins each field at the top counts as one value.
+func (d configDocument) values() map[string]TreeKey {
 	sections := map[string]bool{"": true} // with their slash
-	for name := range origins {
+	for name := range d.Origins {
 		for i := range len(name) {
 			if name[i] == '/' {
 				sections[name[:i+1]] = true

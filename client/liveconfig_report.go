@@ -12,11 +12,11 @@ func (r *Reporter) forgetRevisions() {
 	r.newest = report{}
 }
 
-// hide keeps values out of later reasons, although no report was about them.
-func (r *Reporter) hide(values map[string]TreeKey) {
+// hide keeps the values of a document out of later reasons, although no report was about them.
+func (r *Reporter) hide(document []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.reasons.shown("", &Tree{Keys: values}, true)
+	r.reasons.shown("", subject{new(Tree), &configDocument{JSON: document}}, true)
 }
 
 // leave is like Close, but the caller says whether the exit is orderly.

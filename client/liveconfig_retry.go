@@ -21,7 +21,7 @@ type checkRetries struct {
 }
 
 type failedCheck struct {
-	tree *Tree
+	tree subject
 	why  error
 }
 

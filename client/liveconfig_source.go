@@ -1,8 +1,11 @@
 package client
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
@@ -18,7 +21,8 @@ import (
 type configSource struct {
 	client *Client
 	query  url.Values
-	etag   string // of the last answer
+	etag   string        // of the last answer
+	last   *configAnswer // that had a document; may be nil
 	heard  time.Time
 	cutOff bool
 	pause  *backoff.ExponentialBackOff
@@ -27,7 +31,8 @@ type configSource struct {
 // configAnswer has a document, or else the verdict why the layers form none.
 type configAnswer struct {
 	wire.Config
-	verdict error
+	RawOrigins json.RawMessage `json:"origins"` // hides Config.Origins from the decoder
+	verdict    error
 }
 
 func newConfigSource(c *Client, layers, optional []string, consumer string) *configSource {
@@ -86,10 +91,10 @@ func (s *configSource) newCall() Call {
 func (s *configSource) interpret(a *Answer, err error) (*configAnswer, error) {
 	var answer *configAnswer
 	if p, ok := errors.AsType[*Problem](err); ok && p.ETag != "" {
-		answer = &configAnswer{wire.Config{ETag: p.ETag, Store: p.Store, Revision: p.Revision, Held: p.Held}, err}
+		answer = &configAnswer{Config: wire.Config{ETag: p.ETag, Store: p.Store, Revision: p.Revision, Held: p.Held}, verdict: err}
 		err = nil
 	} else if err == nil && a.Status != http.StatusNotModified {
-		answer, err = decodeAnswer[configAnswer](a)
+		answer, err = s.decode(a)
 		if err == nil && (answer.ETag == "" || !(configDocument{Digest: answer.Digest, JSON: answer.Document}).isComplete()) {
 			err = errors.New("read response: it has no document")
 		}
@@ -102,6 +107,23 @@ func (s *configSource) interpret(a *Answer, err error) (*configAnswer, error) {
 		return nil, nil
 	}
 	s.etag = answer.ETag
+	return answer, nil
+}
+
+// decode parses the origins only if they have changed, which is rare. They are as long as the document.
+func (s *configSource) decode(a *Answer) (*configAnswer, error) {
+	answer, err := decodeAnswer[configAnswer](a)
+	switch {
+	case err != nil:
+		return nil, err
+	case s.last != nil && bytes.Equal(s.last.RawOrigins, answer.RawOrigins):
+		answer.Origins = s.last.Origins
+	case answer.RawOrigins != nil:
+		if err := json.Unmarshal(answer.RawOrigins, &answer.Origins); err != nil {
+			return nil, fmt.Errorf("read response: %w", err)
+		}
+	}
+	s.last = answer
 	return answer, nil
 }
 

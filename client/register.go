@@ -42,6 +42,8 @@ type Registration struct {
 	pace    pace
 	onError func(error) // may be nil
 
+	overwrites overwrites
+
 	open  context.Context
 	close context.CancelCauseFunc
 

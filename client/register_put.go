@@ -63,21 +63,20 @@ func (r *Registration) putNewest(patience time.Duration) (value *[]byte, err err
 	if err != nil {
 		return nil, err
 	}
-	request := r.request
-	request.SetValue(*value)
-	lease, err := r.put(request, kind, patience)
+	lease, err := r.put(*value, kind, patience)
 	r.edit(func() {
 		r.putting, r.err = false, err
-		if unknown, ok := errors.AsType[*UnknownError](err); ok {
-			r.doubt = &doubtfulPut{request, unknown}
-		}
 		if lease == nil {
+			return
+		}
+		r.stored = value
+		if lease == r.lease {
 			return
 		}
 		if r.lease != nil {
 			r.lease.cancel(ErrReleased) // the put has taken its place
 		}
-		r.lease, r.stored, r.doubt = lease, value, nil
+		r.lease, r.doubt = lease, nil
 		context.AfterFunc(lease.ctx, func() { r.edit(func() {}) })
 	})
 	return value, err
@@ -85,7 +84,7 @@ func (r *Registration) putNewest(patience time.Duration) (value *[]byte, err err
 
 // put makes one short call, because the pauses within a long one would miss the return of the store. Close
 // doesn't interrupt it, or nobody would know the lease. It returns a lease if there is one to release.
-func (r *Registration) put(request wire.Acquire, kind traffic, patience time.Duration) (*Lease, error) {
+func (r *Registration) put(value []byte, kind traffic, patience time.Duration) (*Lease, error) {
 	ctx, cancel := context.WithTimeout(withTraffic(context.Background(), kind), patience)
 	defer cancel()
 	defer context.AfterFunc(r.open, func() {
@@ -93,7 +92,20 @@ func (r *Registration) put(request wire.Acquire, kind traffic, patience time.Dur
 			cancel()
 		}
 	})()
+	if kind.follows() {
+		return r.putReport(ctx, value)
+	}
+	return r.putWithLease(ctx, value)
+}
+
+// putWithLease stores a value under a new lease.
+func (r *Registration) putWithLease(ctx context.Context, value []byte) (*Lease, error) {
+	request := r.request
+	request.SetValue(value)
 	granted, a, err := r.client.acquire(ctx, r.key, request, "", "", nil)
+	if unknown, ok := errors.AsType[*UnknownError](err); ok {
+		r.edit(func() { r.doubt = &doubtfulPut{request, unknown} })
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -113,7 +113,9 @@ func (c *Client) needsOperator(err error) bool {
 
 // Trying says that your program is about to use t. It waits up to three seconds for the store, so that
 // a crash counts against these keys. After a refusal of t it does nothing.
-func (r *Reporter) Trying(t *Tree) {
+func (r *Reporter) Trying(t *Tree) { r.trying(subject{Tree: t}) }
+
+func (r *Reporter) trying(t subject) {
 	if r.set(wire.ConsumerTrying, t, "") {
 		ctx, cancel := context.WithTimeout(context.Background(), reportPatience)
 		defer cancel()
@@ -122,12 +124,12 @@ func (r *Reporter) Trying(t *Tree) {
 }
 
 // Healthy says that your program works with t.
-func (r *Reporter) Healthy(t *Tree) { r.set(wire.ConsumerHealthy, t, "") }
+func (r *Reporter) Healthy(t *Tree) { r.set(wire.ConsumerHealthy, subject{Tree: t}, "") }
 
 // Refused says that your program does not work with t, and why. In the report, the values of t and of
 // earlier reports are replaced by the names of their keys, because they may be secret.
 func (r *Reporter) Refused(t *Tree, why error) {
-	r.set(wire.ConsumerRefused, t, fmt.Sprint(why))
+	r.set(wire.ConsumerRefused, subject{Tree: t}, fmt.Sprint(why))
 }
 
 // Stopping says that somebody has asked your program to exit. If it is still trying its keys at Close, that then
@@ -178,7 +180,7 @@ func (r *Reporter) sayStopped(ctx context.Context, token uint64) {
 }
 
 // set makes a report the newest one, and returns true, unless it says nothing new.
-func (r *Reporter) set(state string, t *Tree, cause string) bool {
+func (r *Reporter) set(state string, t subject, cause string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.setLocked(state, t, cause)
@@ -189,13 +191,13 @@ func (r *Reporter) repeat(t *Tree) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.newest.State != "" {
-		r.setLocked(r.newest.State, t, r.newest.cause)
+		r.setLocked(r.newest.State, subject{Tree: t}, r.newest.cause)
 	}
 }
 
 // The callers of the methods below hold r.mu.
 
-func (r *Reporter) setLocked(state string, t *Tree, cause string) bool {
+func (r *Reporter) setLocked(state string, t subject, cause string) bool {
 	last := r.newest
 	retried := state == wire.ConsumerTrying && last.State == wire.ConsumerRefused // a rollout must not miss the refusal
 	if r.key == nil || last.Revision == t.Revision && slices.Equal(last.Held, t.Held) && (last.State == state && last.cause == cause || retried) {

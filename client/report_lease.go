@@ -21,6 +21,13 @@ func (l *Lease) routing() routing {
 	return urgentRenewals
 }
 
+// isPunctual reports whether the lease lasts, and is not about to be overdue.
+func (l *Lease) isPunctual() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.ctx.Err() == nil && l.elapsed(time.Now()) < reportLastCalls[0]
+}
+
 // nextTraffic returns the traffic of the next try to renew.
 func (l *Lease) nextTraffic() traffic {
 	l.mu.Lock()
@@ -48,12 +55,21 @@ func (l *Lease) untilLastCallLocked() time.Duration {
 	return reportLastCalls[l.lastCalls] - l.elapsed(time.Now())
 }
 
-// isOnlyBusy reports whether a report needs no copy, because its node has sent something since. In an election or
-// without a leader, that node refuses the renewal by itself.
-func (l *Lease) isOnlyBusy(node target) bool {
+// patienceWith returns how much longer a renewal needs no copy, because its node has shown since then that it is only
+// busy. In an election or without a leader, that node refuses the renewal by itself. But it may be unable to commit, so
+// the patience ends before the report is overdue, or before it expires. way_crowd.go has another reason to wait.
+func (l *Lease) patienceWith(node target, sent time.Time) time.Duration {
 	if l.traffic != patient {
-		return false
+		return 0
+	}
+	if l.client.endpoints.isKept(node) {
+		return minContact
 	}
 	conn := l.client.ways.at(node).shared.currentLink(l.client.AuthToken())
-	return conn != nil && !conn.isSilent()
+	if conn == nil || !conn.isHeardSince(sent) {
+		return 0
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return min(l.untilLastCallLocked(), reportHedgeAfter)
 }

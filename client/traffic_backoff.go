@@ -34,6 +34,7 @@ type patientBackoff struct {
 type silentTarget struct {
 	target
 	err *tryError // of its last try
+	at  time.Time
 }
 
 func newPatientBackoff(e *endpoints) *patientBackoff {
@@ -52,7 +53,7 @@ func (b *patientBackoff) admit(t target) error {
 	defer b.mu.Unlock()
 	b.forgetRemoved()
 	i := b.index(t)
-	if i < 0 {
+	if i < 0 || b.endpoints.isKept(t) { // that one needs no further dial
 		return nil
 	}
 	last := b.silent[i]
@@ -77,7 +78,7 @@ func (b *patientBackoff) noteSilence(t target, err error) {
 	if b.remove(t) && errors.Is(err, context.DeadlineExceeded) { // its handshake may still end during the pause
 		b.until = later(b.until, time.Now().Add(b.jittered))
 	}
-	b.silent = append(b.silent, silentTarget{t, unanswered})
+	b.silent = append(b.silent, silentTarget{t, unanswered, time.Now()})
 	b.active.Store(true)
 }
 
@@ -112,6 +113,16 @@ func (b *patientBackoff) noteOverload() {
 		b.until = time.Now().Add(maxPatientPause + rand.N(maxPatientPause))
 	}
 	b.droppedAt = time.Now()
+}
+
+// isAnotherDown reports whether another target than t has lately closed or refused a connection.
+func (b *patientBackoff) isAnotherDown(t target) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.ContainsFunc(b.silent, func(s silentTarget) bool {
+		timedOut := errors.Is(s.err, context.DeadlineExceeded) || errors.Is(s.err, errSilent)
+		return s.target != t && !timedOut && time.Since(s.at) < maxLinger
+	})
 }
 
 // allSilent reports whether no target is known to respond.

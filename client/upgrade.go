@@ -40,6 +40,7 @@ type upgrade struct {
 
 	// Guarded by ways.mu.
 	phase          upgradePhase
+	inCrowd        bool      // see way_crowd.go
 	upgradeResult            // is set with upgradeEnded
 	replacingSince time.Time // when the last replacement of its link began
 }

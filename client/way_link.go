@@ -146,7 +146,9 @@ func (w *way) openLink(identity linkIdentity, t traffic) bool {
 		if time.Since(u.began) < slowAfter {
 			paid.refund()
 		}
+		w.leaveCrowd(u)
 	})
+	w.joinCrowd(t)
 	return true
 }
 
@@ -177,7 +179,7 @@ func (all *ways) isOpeningLink() bool {
 // restartIfSlow replaces an attempt for which calls have waited so long that another one may do better.
 func (w *way) restartIfSlow(t traffic) {
 	old := w.link
-	if w.overHTTP || time.Since(old.began) <= old.timeout {
+	if w.overHTTP || time.Since(old.began) <= old.timeout || t.follows() && w.all.client.endpoints.isKept(w.target) {
 		return
 	}
 	paid := w.spendOnReplacement(t)

@@ -1,0 +1,85 @@
+package client_test
+
+import (
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// reportingSite is a site whose client keeps a report.
+type reportingSite struct {
+	*site
+	slowRenewals atomic.Int64 // the time that they take at n1
+	renewedAt    atomic.Value // the host of the last one
+}
+
+func startReport(s *site) *reportingSite {
+	r := &reportingSite{site: s}
+	s.set(faults{node: r.respond})
+	reporter := s.client.NewReporter(client.ReporterOptions{Prefixes: []string{"web/"}})
+	s.Cleanup(reporter.Close)
+	reporter.Trying(&client.Tree{Revision: 1})
+	return r
+}
+
+func (s *reportingSite) respond(r *http.Request) (*http.Response, error) {
+	if strings.HasPrefix(r.URL.Path, wire.RouteRenew) {
+		if r.Host == "n1" {
+			<-time.After(time.Duration(s.slowRenewals.Load()))
+		}
+		s.renewedAt.Store(r.Host)
+	}
+	response := answer(http.StatusOK, wire.Granted{LeaseID: "lease", TTLMs: 15_000, RemainingMs: 15_000})
+	response.Header.Set(wire.HeaderStore, "store")
+	return response, nil
+}
+
+// loseFirstNode lets the next call at n1 break off. The handshakes of n2 take some time.
+func (s *reportingSite) loseFirstNode(handshake time.Duration) {
+	s.set(faults{only: "n2", handshake: handshake, node: func(r *http.Request) (*http.Response, error) {
+		if r.Host == "n1" {
+			return nil, http.ErrAbortHandler
+		}
+		return s.respond(r)
+	}})
+}
+
+func (s *reportingSite) wantRenewal(after time.Duration, host string, dials int) {
+	s.Helper()
+	<-time.After(after)
+	if got := s.renewedAt.Load(); got != host {
+		s.Errorf("the last renewal was at %v, want %s", got, host)
+	}
+	s.wantDials(dials)
+}
+
+// If this fails, a fleet leaves a node that is only busy, or rollouts miss the consumers of one that hangs.
+func TestReportAtSlowNode(t *testing.T) {
+	runAtSites(t, []siteCase{
+		{"it stays at a busy node", onlyLinks, 3, func(site *site) {
+			s := startReport(site)
+			s.slowRenewals.Store(int64(1900 * time.Millisecond))
+			s.wantRenewal(time.Minute, "n1", 1)
+		}},
+		{"it leaves a node that only answers pings before it is overdue", onlyLinks, 3, func(site *site) {
+			s := startReport(site)
+			s.slowRenewals.Store(int64(never))
+			s.wantRenewal(7400*time.Millisecond, "n2", 2)
+		}},
+		{"it waits for one handshake after its node has gone down", onlyLinks, 3, func(site *site) {
+			s := startReport(site)
+			s.loseFirstNode(7 * time.Second)
+			s.wantRenewal(time.Minute, "n2", 2)
+		}},
+		{"it leaves a second faulty node before it expires", onlyLinks, 3, func(site *site) {
+			s := startReport(site)
+			s.loseFirstNode(never)
+			s.wantRenewal(14900*time.Millisecond, "n3", 3)
+		}},
+	})
+}

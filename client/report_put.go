@@ -1,0 +1,47 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// This file lets a report keep its lease. A put with the token costs the nodes far less than a new lease, and leaves
+// the renewals of a fleet spread over time.
+
+// overwrites is what a report knows about its key. The goroutine in Registration.run owns it.
+type overwrites struct {
+	lease   *Lease // whose token may write the next value; nil after any put that has failed
+	value   []byte // of the last put that has succeeded
+	inDoubt bool   // a put with the token may still arrive
+}
+
+// putReport stores a value under the lease that the report has, or else under a new one.
+func (r *Registration) putReport(ctx context.Context, value []byte) (*Lease, error) {
+	last := &r.overwrites
+	if lease := last.lease; lease != nil && lease.isPunctual() {
+		last.lease = nil
+		// Below cluster level 3, the token of an expired lease could create a key that never ends.
+		_, err := r.client.Put(ctx, r.key, value, lease.Fence(), If(Exists()), ContentType(wire.TypeJSON))
+		if err == nil {
+			*last = overwrites{lease: lease, value: value}
+			return lease, nil
+		}
+		_, last.inDoubt = errors.AsType[*UnknownError](err)
+		if !isRefusal(err) {
+			return nil, err
+		}
+	}
+	if last.inDoubt && bytes.Equal(value, last.value) { // only a new value gets a new token, which shuts that put out
+		value = append(slices.Clip(value), '\n')
+	}
+	last.lease = nil
+	lease, err := r.putWithLease(ctx, value)
+	if err == nil {
+		*last = overwrites{lease: lease, value: value}
+	}
+	return lease, err
+}
