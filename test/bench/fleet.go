@@ -20,12 +20,13 @@ var (
 	fleetKinds     = []string{fleet.Config, fleet.Exec, fleet.Registrations, fleet.Locks}
 	fleetAddresses = []string{"many", "one"}
 	fleetStores    = []string{"fencekv", "etcd"}
-	fleetPhases    = []string{"idle", "change", "failover", "restart"}
+	fleetPhases    = []string{"idle", "change", "rollout", "failover", "restart"}
 )
 
 // fleetOptions are the options of the command fleet, and of that row of peers.
 type fleetOptions struct {
 	instances     int
+	changes       int // in the phase change
 	kinds         []string
 	addresses     []string
 	stores        []string // nil for fencekv, and etcd if it is among the peers
@@ -57,6 +58,7 @@ func (o *options) addFleetFlags(f *flag.FlagSet, command string) {
 	list("stores", "the stores under a fleet", &o.fleet.stores, fleetStores)
 	list("phases", "the phases after a fleet's start", &o.fleet.phases, slices.Concat(fleetPhases, []string{"none"}))
 	f.IntVar(&o.fleet.instances, "instances", 1000, "`number` of instances in a fleet")
+	f.IntVar(&o.fleet.changes, "changes", 10, "`number` of changes in a row, whose median counts")
 	f.StringVar(&o.fleet.clients, "clients", "../../bin/fencekv-fleet", "`binary` of ./fleet/program, with the Go client of a fleet and its bystander")
 	f.StringVar(&o.fleet.exec, "exec", "", "fencekv `binary` for a fleet of exec --watch (default: that of -fencekv)")
 	f.StringVar(&o.fleet.nodeCPUs, "node-cpus", "0", "`processors` of the nodes under a fleet, as for taskset -c")
@@ -69,6 +71,9 @@ func (o *options) addFleetFlags(f *flag.FlagSet, command string) {
 func (o *fleetOptions) check() error {
 	if o.instances < 1 || o.instances > maxInstances {
 		return fmt.Errorf("-instances must be 1 to %d", maxInstances)
+	}
+	if o.changes < 1 {
+		return errors.New("-changes must be 1 or more")
 	}
 	if o.ramp < 0 || o.bound <= o.ramp {
 		return errors.New("-ramp must not be negative, and -bound must be above it")

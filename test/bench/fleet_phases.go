@@ -66,7 +66,7 @@ func (r *fleetRun) measure(ctx context.Context, keys *credentials) error {
 		return err
 	}
 	phases := map[string]func(context.Context) error{
-		"start": r.start, "idle": r.idle, "change": r.change, "failover": r.failover, "restart": r.restart,
+		"start": r.start, "idle": r.idle, "change": r.change, "rollout": r.rollout, "failover": r.failover, "restart": r.restart,
 	}
 	for _, name := range slices.Concat([]string{"start"}, fleetPhases) {
 		if name != "start" && !slices.Contains(r.fleet.phases, name) {
@@ -130,18 +130,6 @@ func (r *fleetRun) idle(ctx context.Context) error {
 	return r.saveHeaps(ctx)
 }
 
-func (r *fleetRun) change(ctx context.Context) error {
-	before, err := r.beginPhase()
-	if err != nil {
-		return err
-	}
-	r.version++
-	if err := r.awaitRecovery(ctx, before); err != nil {
-		return err
-	}
-	return r.endPhase(before)
-}
-
 // failover lasts at least as long as a lock, because only then is it certain that the lock was renewed.
 func (r *fleetRun) failover(ctx context.Context) error {
 	leader, _, err := r.store.leader(ctx)
@@ -160,12 +148,7 @@ func (r *fleetRun) failover(ctx context.Context) error {
 	if err := sleep(ctx, time.Until(before.at.Add(fleet.LockTTL))); err != nil {
 		return err
 	}
-	now, err := r.bystander.ask(fleet.Request{Version: r.version})
-	if err != nil {
-		return err
-	}
 	r.setBool(leaderWasFirst, leader == r.firstNode)
-	r.setBool(lockKept, before.bystander.Holds && now.Holds && now.Losses == before.bystander.Losses)
 	return r.endPhase(before)
 }
 
@@ -226,7 +209,10 @@ func (r *fleetRun) endPhase(before phaseStart) error {
 		return err
 	}
 	r.set(longestGap, bystander.LongestGap.Seconds())
-	if r.phase != "start" && bystander.Done > 0 {
+	if r.phase != "restart" {
+		r.setBool(lockKept, before.bystander.Holds && bystander.Holds && bystander.Losses == before.bystander.Losses)
+	}
+	if bystander.Done > 0 && bystander.DoneAt.After(before.at) {
 		r.set(writtenSeconds, bystander.DoneAt.Sub(before.at).Seconds())
 	}
 	if r.plan.Kind == fleet.Locks || r.plan.Kind == fleet.Exec {

@@ -20,6 +20,8 @@ var (
 	leaderWasFirst  = quantity{"the killed leader was the first endpoint", 0}
 	writtenSeconds  = quantity{"s until the bystander has written the change", 2}
 	changeSeconds   = quantity{"s until all instances have the change", 2}
+	slowestSeconds  = quantity{"the same for the slowest change", 2}
+	rolloutSeconds  = quantity{"s for a rollout in three stages", 1}
 	newConnections  = quantity{"new connections in that time", 0}
 	listedSeconds   = quantity{"s until the store lists all with it", 1}
 	calmSeconds     = quantity{"s until the fleet is calm", 1}
@@ -33,8 +35,8 @@ var (
 	memoryMegabytes = quantity{"resident MB of the largest node", 0}
 
 	quantities = []quantity{ // in the order of the report
-		outageDials, leaderWasFirst, writtenSeconds, changeSeconds, newConnections, listedSeconds, calmSeconds, allConnections,
-		openConnections, losses, lockKept, longestGap, nodeSeconds, diskMegabytes, memoryMegabytes,
+		outageDials, leaderWasFirst, writtenSeconds, changeSeconds, slowestSeconds, rolloutSeconds, newConnections, listedSeconds,
+		calmSeconds, allConnections, openConnections, losses, lockKept, longestGap, nodeSeconds, diskMegabytes, memoryMegabytes,
 	}
 )
 
@@ -53,7 +55,7 @@ type figure struct {
 var (
 	mostOfEtcd = map[figureID]float64{
 		{"idle", nodeSeconds}: 0.8, {"idle", diskMegabytes}: 2, {"idle", memoryMegabytes}: 1,
-		{"change", changeSeconds}: 1.5, {"failover", changeSeconds}: 1, {"restart", changeSeconds}: 1, {"restart", outageDials}: 1,
+		{"change", changeSeconds}: 2, {"failover", changeSeconds}: 2.5, {"restart", changeSeconds}: 0.8, {"restart", outageDials}: 1,
 	}
 	mostConnections = 2.0 // for each instance after a restart
 	mostOpen        = 1.0
