@@ -29,13 +29,11 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 	if err != nil {
 		return err
 	}
-	fleet := rollouts.Collect(state)
-	status := fleet.Status(prefix, func(key string) bool { return state.Allows(c.Who, fsm.RightRead, key) })
-	if status.HeldBy = rollouts.HeldBy(state, prefix); stages {
-		status.Stages = fleet.Progress(prefix)
-	}
+	mayRead := func(key string) bool { return state.Allows(c.Who, fsm.RightRead, key) }
+	status := rollouts.Query{Prefix: prefix, MayRead: mayRead, Limit: limit, Stages: stages}.Status(state)
+	status.HeldBy = rollouts.HeldBy(state, prefix)
 	list := call.JsonList{Call: c}
-	for _, consumer := range status.Consumers[:min(limit, len(status.Consumers))] {
+	for _, consumer := range status.Consumers {
 		if err := list.Add(consumer); err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 const maxTrees = 100
 
 var (
+	rolloutCache  = prometheus.NewDesc("fencekv_rollout_cache_bytes", "Memory of decoded reports and records. Near its limit of 32 MiB, status gets slower.", nil, nil)
 	followedTrees = prometheus.NewDesc("fencekv_followed_trees", "Prefixes with consumers or an unfinished rollout. Only the worst 100 have series.", nil, nil)
 	changeState   = prometheus.NewDesc("fencekv_change_state", "1 for the state of the newest change of a followed prefix, and 0 for the others.", []string{"prefix", "state"}, nil)
 	consumers     = prometheus.NewDesc("fencekv_consumers", "Consumers of a prefix. Those that lag also count as trying or waiting.", []string{"prefix", "state"}, nil)
@@ -22,7 +23,7 @@ type treeCollector struct{ node Node }
 
 // Describe implements prometheus.Collector.
 func (treeCollector) Describe(to chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{followedTrees, changeState, consumers, refusalCauses} {
+	for _, desc := range []*prometheus.Desc{rolloutCache, followedTrees, changeState, consumers, refusalCauses} {
 		to <- desc
 	}
 }
@@ -32,6 +33,7 @@ func (c treeCollector) Collect(to chan<- prometheus.Metric) {
 	s, _ := c.node.Stale()
 	trees, causes := rollouts.Trees(s, func(string) bool { return true })
 	to <- prometheus.MustNewConstMetric(followedTrees, prometheus.GaugeValue, float64(len(trees)))
+	to <- prometheus.MustNewConstMetric(rolloutCache, prometheus.GaugeValue, float64(rollouts.CacheBytes()))
 	counted := map[[2]string]float64{}
 	for _, cause := range causes {
 		counted[[2]string{cause.Prefix, map[bool]string{true: "found", false: "unclear"}[cause.Found]}]++

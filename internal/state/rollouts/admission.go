@@ -40,7 +40,7 @@ func Admit(s *fsm.State, prefixes []string, revision uint64, consumer string) (*
 			if r != nil && r.Stages != nil { // so that an admission raises the revision
 				a.Revision = max(a.Revision, written)
 			}
-			if !r.holdsBack() || r.Stages.admits(report) {
+			if !r.holdsBack() || r.Stages.admits(s, report) {
 				continue
 			}
 			shared := max(layer, prefix) // the longer one
@@ -74,7 +74,7 @@ func StandingOf(s *fsm.State, layer, consumer string) (standing Standing) {
 			continue
 		}
 		standing.DependsOn = append(standing.DependsOn, RecordKey(prefix))
-		if !r.Stages.admits(liveEntry(s, consumer)) {
+		if !r.Stages.admits(s, liveEntry(s, consumer)) {
 			standing.Excluded = append(standing.Excluded, fmt.Sprint(prefix, r.Revision))
 		}
 	}

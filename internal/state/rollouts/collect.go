@@ -72,14 +72,22 @@ func (sc *scope) chooseStandIns(all []judged) {
 	}
 }
 
+// shared returns the prefixes that overlap that of the scope. The result may be part of its argument.
 func (sc *scope) shared(prefixes []string) (shared []string) {
-	for _, prefix := range prefixes {
-		if len(shared) < maxPrefixes && (strings.HasPrefix(prefix, sc.prefix) || strings.HasPrefix(sc.prefix, prefix)) {
+	for i, prefix := range prefixes {
+		switch {
+		case len(shared) == maxPrefixes || !overlaps(prefix, sc.prefix):
+		case shared == nil:
+			shared = prefixes[i : i+1 : i+1]
+		default:
 			shared = append(shared, prefix)
 		}
 	}
 	return shared
 }
+
+// overlaps reports whether two prefixes can have keys in common.
+func overlaps(a, b string) bool { return strings.HasPrefix(a, b) || strings.HasPrefix(b, a) }
 
 // anyChanges reports whether test is true for the keys that one of some prefixes shares with the scope.
 func (sc *scope) anyChanges(prefixes []string, test func(*changes) bool) bool {

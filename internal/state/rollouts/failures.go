@@ -129,7 +129,7 @@ func (f *Fleet) wasCorrected(x *failure, p *process, keys version) bool {
 		some, _ := f.past.areMended(f.examine(&soFar).comparison, in)
 		return some
 	}
-	for v := range p.healthyVersions() {
+	for _, v := range decodeHistory(f.s, p.entry).healthy {
 		if !f.past.covers(p.layers, v, keys) && isMended(v) {
 			return isMended(keys)
 		}

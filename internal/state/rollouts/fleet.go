@@ -2,7 +2,7 @@ package rollouts
 
 import (
 	"cmp"
-	"math"
+	"iter"
 	"slices"
 	"sync"
 	"time"
@@ -50,28 +50,31 @@ type service struct {
 	instances []*instance
 	restored  bool // a restore is known to have changed its keys
 
-	healthy     version                   // the newest with which a process has been healthy
-	working     version                   // the newest with which one has been healthy that still runs, and has not crashed lately
-	crashing    *version                  // the oldest with which a late failure has begun that is not over; may be nil
-	survived    map[time.Duration]version // results of Fleet.survived
-	everHealthy []version                 // result of Fleet.everHealthy
+	healthy           version                   // the newest with which a process has been healthy
+	working           version                   // the newest with which one has been healthy that still runs, and has not crashed lately
+	crashing          *version                  // the oldest with which a late failure has begun that is not over; may be nil
+	survived          map[time.Duration]version // results of Fleet.survived
+	everHealthy       []version                 // result of Fleet.everHealthy
+	failsSinceRestore func() bool               // see Fleet.failsSinceRestore; nil until all failures are collected
 }
 
 // Collect reads all reports in the store. A consumer of several prefixes reports under only one.
-func Collect(s *fsm.State) *Fleet {
+func Collect(s *fsm.State) *Fleet { return collectFrom(s, s.Entries(wire.RolloutPrefix, "")) }
+
+func collectFrom(s *fsm.State, entries iter.Seq[*fsm.Entry]) *Fleet {
 	f := &Fleet{
 		s: s, nowMs: time.Now().UnixMilli(), past: past{s: s, layers: map[string]*layerPast{}},
 		changes: map[string]*changes{}, rollouts: map[string][]*rollout{}, comparisons: map[string]*comparison{},
 		vouched: map[string]version{}, records: map[recordAt]*Record{},
 	}
 	var processes []*process
-	for e := range s.Entries(wire.RolloutPrefix, "") {
+	for e := range entries {
 		if p := readProcess(s, e, f.nowMs); p != nil {
 			processes = append(processes, p)
 		}
 	}
 	linkRestarts(processes)
-	f.past.refused = sync.OnceValue(func() map[uint64]bool { return f.refusedChanges(processes) })
+	f.past.refused = sync.OnceValue(f.refusedChanges)
 	services := map[string]*service{}
 	for _, p := range processes {
 		if services[p.service] == nil {
@@ -83,6 +86,9 @@ func Collect(s *fsm.State) *Fleet {
 	}
 	for _, i := range f.instances {
 		f.addFailures(i)
+	}
+	for _, v := range services {
+		v.failsSinceRestore = sync.OnceValue(func() bool { return f.findFailureSinceRestore(v) })
 	}
 	return f
 }
@@ -146,7 +152,7 @@ func (f *Fleet) everHealthy(s *service) []version {
 	all := []version{}
 	for _, i := range s.instances {
 		for _, p := range i.processes {
-			all = slices.AppendSeq(all, p.healthyVersions())
+			all = append(all, decodeHistory(f.s, p.entry).healthy...)
 		}
 	}
 	slices.SortFunc(all, func(a, b version) int { return cmp.Compare(a.revision, b.revision) })
@@ -155,14 +161,19 @@ func (f *Fleet) everHealthy(s *service) []version {
 }
 
 // refusedChanges returns the revisions at which processes that had been healthy have begun to refuse their keys.
-func (f *Fleet) refusedChanges(processes []*process) map[uint64]bool {
+// One change can write the layers of several services, so it also reads the reports that were not collected.
+func (f *Fleet) refusedChanges() map[uint64]bool {
 	refused := map[uint64]bool{}
-	for _, p := range processes {
-		for r := range p.reports(math.MaxInt64) {
-			if r.Failed == 0 || r.Running == 0 {
-				continue
-			}
-			if change := f.past.lastWriteUpTo(p.layers, r.Failed); change > r.Running {
+	for e := range f.s.ScanEntries(wire.RolloutPrefix, "") {
+		if !mayHaveRefused(e) {
+			continue
+		}
+		p := readProcess(f.s, e, f.nowMs)
+		if p == nil {
+			continue
+		}
+		for _, r := range decodeHistory(f.s, e).refusals {
+			if change := f.past.lastWriteUpTo(p.layers, r.failed); change > r.running {
 				refused[change] = true
 			}
 		}

@@ -26,7 +26,7 @@ func (mayRead viewer) hideInRollout(r *wire.Rollout) {
 // hideInRow keeps the held changes of the prefixes that the viewer may read. Without those, a consumer would seem
 // to run a change that it has never had.
 func (mayRead viewer) hideInRow(r *row) wire.Consumer {
-	c, p := r.Consumer, r.process
+	c, p := r.describe(), r.process
 	if c.Reason != "" && !mayRead(p.entry.Key) {
 		c.Reason, c.Partial = "", true
 	}

@@ -98,9 +98,12 @@ func (o *Outcomes) ofKey(e *fsm.Entry) (outcomes []outcome) {
 		if phase := finalPhase(records, v, next); phase != "" {
 			outcomes = append(outcomes, outcome{v, phase})
 		}
+		if len(outcomes) == maxKeyOutcomes {
+			break
+		}
 		next = v
 	}
-	return firstOf(outcomes, maxKeyOutcomes)
+	return outcomes
 }
 
 // finalPhase returns "" unless a rollout has written v, and has ended for it. next has replaced v, or is nil.
@@ -160,19 +163,27 @@ func (o *Outcomes) recordsOf(prefix string) []pastRecord {
 	if e == nil {
 		return nil
 	}
-	for _, stored := range o.newestValues(e, maxRecordVersions) {
+	values := o.newestValues(e, maxRecordVersions)
+	for n, stored := range values {
 		if o.decoded >= maxRecordBytes {
+			values = values[:n]
 			break
 		}
 		o.decoded += len(stored.Data)
-		r, _ := readStoredAt(o.s, prefix, stored.Revision)
-		if r != nil && r.Previous != 0 { // otherwise the run has only watched the keys
+	}
+	records = decodeOnce(o.s, slotID{key: e.Key, history: true}, values, func() ([]pastRecord, int) { return decodePast(values) })
+	o.records[prefix] = records
+	return records
+}
+
+func decodePast(values []*fsm.Value) (records []pastRecord, size int) {
+	const recordBytes = 56
+	for _, stored := range values {
+		if r := decodeRecord(stored); r != nil && r.Previous != 0 { // otherwise the run has only watched the keys
 			records = append(records, pastRecord{r.Previous, r.Revision, r.Phase, stored.Revision})
 		}
 	}
-	records = slices.CompactFunc(records, func(a, b pastRecord) bool { return a.previous == b.previous })
-	o.records[prefix] = records
-	return records
+	return slices.CompactFunc(records, func(a, b pastRecord) bool { return a.previous == b.previous }), recordBytes * cap(records)
 }
 
 func (o *Outcomes) newestValues(e *fsm.Entry, most int) (values []*fsm.Value) {

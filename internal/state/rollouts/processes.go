@@ -3,9 +3,7 @@ package rollouts
 import (
 	"encoding/json"
 	"iter"
-	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
@@ -42,6 +40,7 @@ type process struct {
 	wire.ConsumerReport // the last one
 	entry               *fsm.Entry
 	said                *fsm.Value // holds that report; nil if the process has ended, and the store has not kept it
+	last                *report    // as it was written
 
 	home    string // the prefix under which it reports
 	author  string
@@ -57,26 +56,20 @@ type process struct {
 
 // readProcess returns nil if e is no report.
 func readProcess(s *fsm.State, e *fsm.Entry, nowMs int64) *process {
-	infix := strings.LastIndex(e.Key, wire.ConsumerInfix)
-	if infix < 0 || !e.Now.Deleted && !e.Now.Leased { // an ordinary key would never end
+	r, ok := readReport(s, e)
+	if !ok {
 		return nil
 	}
-	p := &process{entry: e, said: lastReport(e), home: e.Key[len(wire.RolloutPrefix):infix], end: endingOf(e.Now)}
-	switch {
-	case p.said == nil:
-		p.Name, p.Prefixes = e.Now.Holder, []string{p.home}
-	case json.Unmarshal(p.said.Data, &p.ConsumerReport) != nil:
-		return nil
-	default:
-		p.author = p.said.Sender()
-	}
+	p := &process{ConsumerReport: r.ConsumerReport, entry: e, said: r.said, last: r.report, home: r.home, author: r.author, end: endingOf(e.Now)}
 	if e.Now.Deleted && e.Now.Reason == failedFarewell && p.State != wire.ConsumerRefused && !p.hasDiedTrying() { // as exec reports it
 		p.State, p.Reason = wire.ConsumerRefused, "the program has failed; see its log"
 	}
-	p.Name, p.Reason = oneLine(p.Name, maxName), oneLine(p.Reason, maxReason)
-	p.service = serviceOf(p.author, p.Prefixes)
+	p.service = r.serviceOf(p.author)
 	// A refusal rolls a change back. So a report counts only for its home, and for what its author may read.
-	p.Prefixes = slices.DeleteFunc(p.Prefixes, func(prefix string) bool { return prefix != p.home && !mayFollow(s, p.author, prefix) })
+	isDenied := func(prefix string) bool { return prefix != p.home && !mayFollow(s, p.author, prefix) }
+	if slices.ContainsFunc(p.Prefixes, isDenied) {
+		p.Prefixes = slices.DeleteFunc(slices.Clone(p.Prefixes), isDenied)
+	}
 	p.layers = firstOf(p.Prefixes, maxPrefixes)
 	p.startMs = p.StartedMs
 	if first := oldestValue(e); first.Version == 1 && p.StartedMs != 0 { // ends are on the store's clock, too
@@ -90,10 +83,6 @@ func readProcess(s *fsm.State, e *fsm.Entry, nowMs int64) *process {
 		p.seenMs, p.overdue = max(p.seenMs, nowMs-silentMs), silentMs > l.TTLMs/2
 	}
 	return p
-}
-
-func serviceOf(author string, prefixes []string) string {
-	return author + wire.LayerSeparator + strings.Join(prefixes, wire.LayerSeparator)
 }
 
 func lastReport(e *fsm.Entry) *fsm.Value {
@@ -185,17 +174,6 @@ func (p *process) lifetime(nowMs int64) time.Duration {
 	return time.Duration(p.latestEndMs(nowMs)-p.startMs) * time.Millisecond
 }
 
-// healthyVersions yields the keys with which its kept reports say that it has been healthy.
-func (p *process) healthyVersions() iter.Seq[version] {
-	return func(yield func(version) bool) {
-		for r := range p.reports(math.MaxInt64) {
-			if r.Running != 0 && !yield(newVersion(r.Running, r.RunningHeld)) {
-				return
-			}
-		}
-	}
-}
-
 // hasDiedTrying reports whether new keys have ended a process that had stayed up with all earlier ones.
 func (p *process) hasDiedTrying() bool {
 	return p.end.isCrash() && p.State == wire.ConsumerTrying && p.Running != 0 && p.Revision > p.Failed
@@ -208,8 +186,14 @@ func (p *process) reports(upToMs int64) iter.Seq[*wire.ConsumerReport] {
 			if v.Deleted || v.WallMs > upToMs {
 				continue
 			}
-			var r wire.ConsumerReport
-			if json.Unmarshal(v.Data, &r) == nil && !yield(&r) {
+			r := &p.last.ConsumerReport
+			if v != p.said {
+				r = new(wire.ConsumerReport)
+				if json.Unmarshal(v.Data, r) != nil {
+					continue
+				}
+			}
+			if !yield(r) {
 				return
 			}
 		}

@@ -2,6 +2,7 @@ package rollouts
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"maps"
 	"slices"
@@ -22,12 +23,28 @@ type cohort struct {
 	failing  bool       // one has tried the change, and fails for another reason
 }
 
+// indexOf returns the place of p in the queue, or -1. p may be nil.
+func (c *cohort) indexOf(p *process) int {
+	if p == nil {
+		return -1
+	}
+	if n, found := slices.BinarySearchFunc(c.queue, p, byAge); found && c.queue[n] == p {
+		return n
+	}
+	return -1
+}
+
 // Progress returns wire.RolloutStatus.Stages.
 func (f *Fleet) Progress(prefix string) *wire.StageProgress {
 	sc := f.newScope(prefix)
-	all := sc.judgeAll(f.instances)
-	p := &wire.StageProgress{Obstacle: findObstacle(f.s, prefix, all), Retained: hasRetention(f.s, prefix), Trials: newTrials(f.s)}
-	if f.s.Level() >= fsm.Level5 {
+	return sc.progress(sc.judgeAll(f.instances))
+}
+
+// progress overwrites all.
+func (sc *scope) progress(all []judged) *wire.StageProgress {
+	prefix := sc.prefix
+	p := &wire.StageProgress{Obstacle: findObstacle(sc.s, prefix, all), Retained: hasRetention(sc.s, prefix), Trials: newTrials(sc.s)}
+	if sc.s.Level() >= fsm.Level5 {
 		p.Services = &wire.StageServices{}
 	}
 	if sc.rollout.allowsStops() {
@@ -41,12 +58,12 @@ func (f *Fleet) Progress(prefix string) *wire.StageProgress {
 		}
 		return p
 	}
-	changes, err := sc.rollout.Undo(f.s, prefix, prefix)
+	changes, err := sc.rollout.Undo(sc.s, prefix, prefix)
 	if err != nil {
 		p.Failure = "the store has not kept the previous values, which the other consumers need: " + err.Error()
 		return p
 	}
-	consumers := consumersOf(f.s, sc.rollout.Revision, changes, all)
+	consumers := consumersOf(sc.s, sc.rollout.Revision, changes, all)
 	sc.addSurvivors(p, consumers)
 	places := sc.findPlaces(p, consumers)
 	cohorts := sc.countStage(p, consumers, places)
@@ -223,7 +240,7 @@ func consumersOf(s *fsm.State, revision uint64, changes []history.KeyChange, all
 	uses := map[[2]string]bool{} // by service and held changes, which most instances share
 	return slices.DeleteFunc(all, func(j judged) bool {
 		p := j.newest()
-		id := [2]string{p.service, fmt.Sprint(p.Held)}
+		id := [2]string{p.service, encodeRevisions(p.Held)}
 		if _, known := uses[id]; !known {
 			has := func(key string) bool {
 				e := s.Entry(key)
@@ -233,6 +250,14 @@ func consumersOf(s *fsm.State, revision uint64, changes []history.KeyChange, all
 		}
 		return !p.Stages || !uses[id]
 	})
+}
+
+func encodeRevisions(revisions []uint64) string {
+	var encoded []byte
+	for _, revision := range revisions {
+		encoded = binary.AppendUvarint(encoded, revision)
+	}
+	return string(encoded)
 }
 
 // maxUntried limits wire.UntriedKeys.Keys.

@@ -136,7 +136,7 @@ func latest(s *fsm.State, prefix string) *wire.Rollout {
 }
 
 // Read returns the record of a prefix with the phase that it has now, and the value that holds it. Both are
-// nil if there is none.
+// nil if there is none. Requests share the maps and slices of its stages, so don't change their contents.
 func Read(s *fsm.State, prefix string) (*Record, *fsm.Value) {
 	r, stored := readStored(s, prefix)
 	switch {
@@ -160,12 +160,26 @@ func readStoredAt(s *fsm.State, prefix string, revision uint64) (*Record, *fsm.V
 	if e == nil {
 		return nil, nil
 	}
-	var r Record
 	stored, _ := s.ValueAt(e, revision)
-	if stored == nil || stored.Deleted || json.Unmarshal(stored.Data, &r) != nil {
+	if stored == nil {
 		return nil, nil
 	}
-	r.Revision = cmp.Or(r.Revision, stored.Revision)
+	var shared *Record
+	if stored == e.Now {
+		shared = decodeOnce(s, slotID{key: e.Key}, []*fsm.Value{stored}, func() (*Record, int) {
+			r := decodeRecord(stored)
+			return r, len(stored.Data) + r.sizeWithoutTexts()
+		})
+	} else {
+		shared = decodeRecord(stored)
+	}
+	if shared == nil {
+		return nil, nil
+	}
+	r := *shared
+	if r.Stages != nil {
+		r.Stages = new(*r.Stages)
+	}
 	if s.Level() < fsm.Level6 { // older nodes must come to the same result
 		r.RepeatTrial = false
 	}
@@ -175,10 +189,30 @@ func readStoredAt(s *fsm.State, prefix string, revision uint64) (*Record, *fsm.V
 	if r.EndedBy == "" {
 		r.Author, r.Person = stored.Author, personOf(stored)
 	}
-	if r.Phase != wire.PhaseDone && r.Phase != wire.PhaseRolledBack && !IsUnderWay(r.Phase) {
-		return nil, nil // somebody uses the key for something else
-	}
 	return &r, stored
+}
+
+// decodeRecord returns nil if v is no record.
+func decodeRecord(v *fsm.Value) *Record {
+	var r Record
+	if v.Deleted || json.Unmarshal(v.Data, &r) != nil {
+		return nil
+	}
+	if r.Phase != wire.PhaseDone && r.Phase != wire.PhaseRolledBack && !IsUnderWay(r.Phase) {
+		return nil // somebody uses the key for something else
+	}
+	r.Revision = cmp.Or(r.Revision, v.Revision)
+	return &r
+}
+
+// sizeWithoutTexts returns about how much memory r takes, which may be nil.
+func (r *Record) sizeWithoutTexts() int {
+	words := 40
+	if r != nil && r.Stages != nil {
+		st := r.Stages
+		words += 2*(cap(st.Sizes)+cap(st.Deleted)) + 5*(len(st.Services)+len(st.Successors))
+	}
+	return 8 * words
 }
 
 // IsUnderWay reports whether a phase is that of a rollout which its pipeline is watching.

@@ -35,6 +35,13 @@ func (f *Fleet) withdrawsRestored(x *failure) bool {
 
 // failsSinceRestore reports whether a service has a failure that began with the restored keys, and is not over.
 func (f *Fleet) failsSinceRestore(s *service) bool {
+	if s.failsSinceRestore != nil {
+		return s.failsSinceRestore()
+	}
+	return f.findFailureSinceRestore(s)
+}
+
+func (f *Fleet) findFailureSinceRestore(s *service) bool {
 	return slices.ContainsFunc(s.instances, func(i *instance) bool {
 		x := i.lastFailure()
 		return !f.isOver(x) && f.isRestored(s.layers, x.began.revision)

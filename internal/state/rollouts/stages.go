@@ -3,7 +3,6 @@ package rollouts
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"fmt"
 	"iter"
 	"slices"
@@ -81,7 +80,7 @@ func (r *Record) holdsBack() bool {
 }
 
 // admits reports whether a report, which may be nil, belongs to one of the stages that are open.
-func (st *Stages) admits(report *fsm.Entry) bool {
+func (st *Stages) admits(s *fsm.State, report *fsm.Entry) bool {
 	switch {
 	case report == nil:
 		return false
@@ -90,8 +89,8 @@ func (st *Stages) admits(report *fsm.Entry) bool {
 	case len(st.Services) == 0:
 		return report.CreateRevision <= st.Through
 	}
-	var r wire.ConsumerReport
-	return json.Unmarshal(report.Now.Data, &r) == nil && report.CreateRevision <= st.through(serviceID(serviceOf(report.Now.Sender(), r.Prefixes)))
+	r := decodeReport(s, report.Key, report.Now)
+	return r != nil && report.CreateRevision <= st.through(serviceID(r.serviceOf(report.Now.Sender())))
 }
 
 // hasAdmitted is admits for a process that may have ended.

@@ -2,6 +2,7 @@ package rollouts
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -19,17 +20,20 @@ const MaxLag = 10 * time.Minute
 
 // Status says which consumers run the keys under a prefix, for a caller who may read some keys.
 func (f *Fleet) Status(prefix string, mayRead func(key string) bool) *wire.RolloutStatus {
-	sc, v := f.newScope(prefix), viewer(mayRead)
-	all := sc.judgeAll(f.instances)
+	return Query{Prefix: prefix, MayRead: mayRead, Limit: math.MaxInt}.statusIn(f)
+}
+
+func (sc *scope) status(all []judged, v viewer, limit int) *wire.RolloutStatus {
 	rows := sc.rowsOf(all)
 	status := sc.summarize(rows)
 	status.Blocked = sc.isBlocked(all)
-	status.Overlapping = Overlapping(f.s, prefix)
-	causes := f.findCauses(rows)
+	status.Overlapping = Overlapping(sc.s, sc.prefix)
+	causes := sc.findCauses(rows)
 	sc.addSuspect(status.Change, causes)
 
 	v.hideInRollout(status.Rollout)
 	status.Causes = v.hideInCauses(causes)
+	rows = worstOf(rows, limit)
 	status.Consumers = make([]wire.Consumer, len(rows))
 	for i, r := range rows {
 		status.Consumers[i] = v.hideInRow(r)
@@ -39,38 +43,67 @@ func (f *Fleet) Status(prefix string, mayRead func(key string) bool) *wire.Rollo
 
 // row is an instance in the status of a prefix, before anything is hidden.
 type row struct {
-	wire.Consumer
-	verdict
+	*judged
 	scope   *scope
 	process *process // the one that has failed, or else the newest
+	order   int      // among the rows of its scope
+	lagging bool
 }
 
-// rowsOf returns the instances that count for the prefix, the worst first.
+// rowsOf returns the instances that count for the prefix.
 func (sc *scope) rowsOf(all []judged) []*row {
 	var rows []*row
-	for _, j := range all {
-		if j.state != "" {
-			rows = append(rows, sc.rowOf(j))
+	for n := range all {
+		if all[n].state != "" {
+			rows = append(rows, sc.rowOf(&all[n], n))
 		}
 	}
 	advances := slices.ContainsFunc(rows, sc.isAdvance)
 	for _, r := range rows { // a large fleet takes its turns for hours
-		r.Lagging = sc.isOverdue(r) && (!advances || r.State != wire.ConsumerWaiting)
+		r.lagging = sc.isOverdue(r) && (!advances || r.state != wire.ConsumerWaiting)
 	}
-	slices.SortStableFunc(rows, func(a, b *row) int { return cmp.Or(a.rank()-b.rank(), strings.Compare(a.Name, b.Name)) })
 	return rows
 }
 
-func (sc *scope) rowOf(j judged) *row {
-	r := &row{verdict: j.verdict, scope: sc, process: j.newest()}
-	if x := j.failure; x != nil {
-		r.process, r.Crashes = x.last, int64(x.crashes)
-		r.Restarted = x.last != j.newest() && j.newest().end == running
+func (sc *scope) rowOf(j *judged, order int) *row {
+	r := &row{judged: j, scope: sc, process: j.newest(), order: order}
+	if j.failure != nil {
+		r.process = j.failure.last
 	}
-	r.ConsumerReport = r.process.ConsumerReport
-	r.Prefixes, r.State, r.Unrelated = j.prefixes, j.state, j.unrelated
-	r.At = wire.FormatTime(r.process.entry.Now.WallMs)
 	return r
+}
+
+func (r *row) isRestarted() bool { return r.process != r.newest() && r.newest().end == running }
+
+func (r *row) describe() wire.Consumer {
+	c := wire.Consumer{
+		ConsumerReport: r.process.ConsumerReport, At: wire.FormatTime(r.process.entry.Now.WallMs),
+		Lagging: r.lagging, Restarted: r.isRestarted(), Unrelated: r.unrelated,
+	}
+	c.Prefixes, c.State = r.prefixes, r.state
+	if r.failure != nil {
+		c.Crashes = int64(r.failure.crashes)
+	}
+	return c
+}
+
+// worstOf returns up to limit rows, the worst first. A pipeline asks for five of thousands, so it doesn't sort all.
+func worstOf(rows []*row, limit int) (worst []*row) {
+	for _, r := range rows {
+		if len(worst) == limit {
+			if limit == 0 || compareRows(r, worst[limit-1]) > 0 {
+				continue
+			}
+			worst = worst[:limit-1]
+		}
+		n, _ := slices.BinarySearchFunc(worst, r, compareRows)
+		worst = slices.Insert(worst, n, r)
+	}
+	return worst
+}
+
+func compareRows(a, b *row) int {
+	return cmp.Or(a.rank()-b.rank(), strings.Compare(a.process.Name, b.process.Name), a.order-b.order)
 }
 
 // rank puts those first for whom a pipeline fails, because it reads only a few.
@@ -113,14 +146,14 @@ func count(rows []*row) (c wire.ConsumerCounts) {
 		wire.ConsumerRefused: &c.Refused, wire.ConsumerLost: &c.Lost, wire.ConsumerGone: &c.Gone, wire.ConsumerDropped: &c.Dropped,
 	}
 	for _, r := range rows {
-		*byState[r.State]++
-		if r.Lagging {
+		*byState[r.state]++
+		if r.lagging {
 			c.Lagging++
 		}
-		if r.Restarted && r.State == wire.ConsumerLost {
+		if r.isRestarted() && r.state == wire.ConsumerLost {
 			c.Restarted++
 		}
-		if r.Unrelated && r.fails() {
+		if r.unrelated && r.fails() {
 			c.Unrelated++
 		}
 		if r.untouched {
@@ -166,8 +199,8 @@ func (sc *scope) isOverdue(r *row) bool {
 	if !sc.isLongAgo(r.process.entry.Now.WallMs) {
 		return false
 	}
-	return r.State == wire.ConsumerTrying || r.State == wire.ConsumerWaiting && sc.anyChanges(r.Prefixes, func(c *changes) bool {
-		first := c.firstAfter(r.Revision)
+	return r.state == wire.ConsumerTrying || r.state == wire.ConsumerWaiting && sc.anyChanges(r.prefixes, func(c *changes) bool {
+		first := c.firstAfter(r.process.Revision)
 		return first != 0 && sc.isLongAgo(first)
 	})
 }
@@ -177,7 +210,7 @@ func (sc *scope) isOverdue(r *row) bool {
 func (sc *scope) isAdvance(r *row) bool {
 	change := sc.changesUnder(sc.prefix).ofTree
 	return !sc.isLongAgo(r.process.entry.Now.WallMs) &&
-		(r.State == wire.ConsumerTrying || r.State == wire.ConsumerHealthy && change != nil && sc.isLongAgo(change.WallMs))
+		(r.state == wire.ConsumerTrying || r.state == wire.ConsumerHealthy && change != nil && sc.isLongAgo(change.WallMs))
 }
 
 func (sc *scope) isLongAgo(wallMs int64) bool { return sc.nowMs-wallMs > MaxLag.Milliseconds() }

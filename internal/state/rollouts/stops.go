@@ -176,29 +176,36 @@ func (t *trial) fillAfterStops(vacant []place) {
 
 // firstSuccessor may return nil. A deployment can start the replacement before the stop, so no new process waits.
 func (t *trial) firstSuccessor(pl place, c *cohort) *process {
-	if slices.Contains(c.queue, pl.newest()) {
+	if c.indexOf(pl.newest()) >= 0 {
 		return pl.newest()
 	}
-	return c.youngest(func(p *process) bool { return t.isNew(p) || t.isDue(pl) })
+	if t.isDue(pl) && len(c.queue) > 0 {
+		return c.queue[len(c.queue)-1]
+	}
+	return t.youngestNew(c.queue)
 }
 
 // laterSuccessor may return nil. It prefers a process that has outlived the last successor, or the runs of a cron
 // task would hand the place to each other. All but a replacement must wait, so that a bad value moves slowly.
 func (t *trial) laterSuccessor(pl place, c *cohort) *process {
-	steadier := c.youngest(func(p *process) bool { return t.isNew(p) && byAge(p, pl.ended) < 0 })
+	older, _ := slices.BinarySearchFunc(c.queue, pl.ended, byAge)
+	steadier := t.youngestNew(c.queue[:older])
 	switch {
-	case steadier == nil && slices.Contains(c.queue, pl.newest()):
+	case steadier == nil && c.indexOf(pl.newest()) >= 0:
 		return pl.newest()
 	case t.isDue(pl):
-		return cmp.Or(steadier, c.youngest(t.isNew))
+		return cmp.Or(steadier, t.youngestNew(c.queue))
 	}
 	return nil
 }
 
-// youngest returns the youngest consumer that is held back and fits, or nil.
-func (c *cohort) youngest(fits func(*process) bool) *process {
-	for _, p := range slices.Backward(c.queue) {
-		if fits(p) {
+// youngestNew returns the youngest consumer in a queue that has started since the change, or nil.
+func (t *trial) youngestNew(queue []*process) *process {
+	for _, p := range slices.Backward(queue) {
+		if p.entry.CreateRevision <= t.rollout.changedAt() {
+			break
+		}
+		if t.isNew(p) {
 			return p
 		}
 	}

@@ -42,8 +42,9 @@ func Trees(s *fsm.State, mayRead func(key string) bool) ([]wire.FollowedTree, []
 		}
 		status := sc.summarize(rows)
 		tree := wire.FollowedTree{Prefix: prefix, State: changeState(status), Revision: status.Revision, Counts: status.Counts, Change: status.Change}
-		if len(rows) > 0 && rows[0].fails() {
-			tree.Refusal = new(v.hideInRow(rows[0]))
+		rows = slices.DeleteFunc(rows, func(r *row) bool { return !r.fails() })
+		if len(rows) > 0 {
+			tree.Refusal = new(v.hideInRow(slices.MinFunc(rows, compareRows)))
 		}
 		trees = append(trees, tree)
 		all = append(all, rows...)

@@ -25,7 +25,7 @@ import (
 const (
 	// SuccessorWait is how long a vacant place is kept for the instance's replacement.
 	SuccessorWait = time.Minute
-	// maxSuccessors limits the record, which each consumer's request for its admission decodes.
+	// maxSuccessors limits the record, which nodes of 0.7.0 decode for each consumer's admission.
 	maxSuccessors = 2000
 )
 
@@ -156,11 +156,15 @@ func (sc *scope) findPlaces(p *wire.StageProgress, all []judged) (places []place
 // ends all reports, and so proves nothing.
 func (sc *scope) missesSuccessor() bool {
 	missed := maps.Clone(sc.rollout.Stages.Successors)
-	for _, i := range sc.instances {
-		for _, p := range i.processes {
-			if p.said != nil {
-				delete(missed, p.entry.CreateRevision)
-			}
+	for e := range sc.s.ScanEntries(wire.RolloutPrefix, "") {
+		if len(missed) == 0 {
+			break
+		}
+		if _, isSuccessor := missed[e.CreateRevision]; !isSuccessor {
+			continue
+		}
+		if r, ok := readReport(sc.s, e); ok && r.said != nil {
+			delete(missed, e.CreateRevision)
 		}
 	}
 	restored, _ := sc.s.Floor()
@@ -179,9 +183,11 @@ type trial struct {
 // fillPlaces adds to p which places lack a successor, and who must be admitted to them. cohorts have all consumers.
 func (sc *scope) fillPlaces(p *wire.StageProgress, places []place, cohorts []*cohort) {
 	t := &trial{scope: sc, progress: p, cohorts: map[*service]*cohort{}, taken: map[uint64]bool{}}
+	isAdmitted := map[*process]bool{}
 	for _, c := range cohorts {
 		t.cohorts[c.service] = c
 		for _, running := range c.admitted {
+			isAdmitted[running] = true
 			if sc.rollout.isSuccessor(running) {
 				t.taken[sc.rollout.Stages.Successors[running.entry.CreateRevision]] = true
 			}
@@ -196,7 +202,7 @@ func (sc *scope) fillPlaces(p *wire.StageProgress, places []place, cohorts []*co
 			continue
 		}
 		p.Trials.BakeFrom = max(p.Trials.BakeFrom, pl.ended.entry.Now.Revision)
-		if slices.Contains(t.cohorts[pl.service].admitted, pl.newest()) {
+		if isAdmitted[pl.newest()] {
 			p.Trials.BakeFrom = max(p.Trials.BakeFrom, pl.newest().entry.CreateRevision)
 		} else if !t.taken[pl.id] {
 			vacant = append(vacant, pl)
@@ -239,7 +245,7 @@ func (t *trial) isDue(pl place) bool {
 
 // admit gives the place of an ended report to a process, and returns true, if that is held back.
 func (t *trial) admit(c *cohort, p *process, ended uint64) bool {
-	n, trials := slices.Index(c.queue, p), t.progress.Trials
+	n, trials := c.indexOf(p), t.progress.Trials
 	if n < 0 {
 		return false
 	}

@@ -15,9 +15,10 @@ import (
 
 // service says what its processes follow, and how they report.
 type service struct {
-	principal string
-	layers    []string
-	json      string
+	principal  string
+	layers     []string
+	json       string
+	keepsLease bool
 }
 
 // process is one life of a consumer. It reports by the rules of client.Reporter.
@@ -33,6 +34,7 @@ func (w *world) declareService(s *step) {
 	name := w.firstArg(s)
 	as, _ := s.take("as")
 	v := &service{principal: cmp.Or(as, name), layers: s.args[1:], json: s.json}
+	_, v.keepsLease = s.take("keeps-lease")
 	if len(v.layers) == 0 {
 		v.layers = []string{"cfg/" + name + "/"}
 	}
@@ -145,6 +147,12 @@ func (w *world) send(p *process, overrides string) {
 	w.override(&sent, p.json)
 	value, err := json.Marshal(sent)
 	w.check(err)
+	if p.keepsLease && slices.Contains(w.leases, p.lease) {
+		update := &fsm.Put{Key: p.key, Value: value, ContentType: wire.TypeJSON, Token: p.lease.token}
+		if w.try(w.requestOf(p.principal), update).Outcome == fsm.OutcomeApplied {
+			return
+		}
+	}
 	w.forget(p.lease)
 	put := &fsm.Put{Key: p.key, Value: value, ContentType: wire.TypeJSON}
 	p.lease = w.acquire(p.principal, &fsm.Acquire{Resource: p.key, Holder: sent.Name, Put: put, Replace: true})

@@ -34,7 +34,7 @@ func viewer(s *step) func(key string) bool {
 
 func (w *world) printStatus(s *step) {
 	prefix := w.firstArg(s)
-	status := rollouts.Collect(w.s).Status(prefix, viewer(s))
+	status := rollouts.Query{Prefix: prefix, MayRead: viewer(s), Limit: wire.MaxPage}.Status(w.s)
 	status.HeldBy = rollouts.HeldBy(w.s, prefix)
 	w.print(status.State+":", w.fields(status.Counts), w.fields(*status, "State", "Counts", "Prefix", "Revision", "Consumers", "Rollout", "Change", "Causes"))
 	if r := status.Rollout; r != nil {

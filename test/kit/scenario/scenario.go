@@ -15,6 +15,7 @@
 //
 //	service web LAYER ... {JSON}   optional. By default, web1 and web2-b belong to web, which follows cfg/web/.
 //	                               JSON overrides fields of all reports. Flags: --as=PRINCIPAL --reads=PREFIX,...
+//	                               With --keeps-lease, a process updates its report by a put with its token
 //	trying NAME ... {JSON}         a report about the keys that stages admit the process to, or --with=CHANGE.
 //	healthy NAME ... {JSON}        The first one starts a process. web1/a and web1/b both call themselves web1.
 //	refused NAME ... {JSON}        With new keys, "trying" is reported first, except with --untried
@@ -58,6 +59,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/fencekv/fencekv/fsm"
 )
 
 // RunFile runs each scenario of a file as a subtest. With rewrite, it stores the output instead of comparing it.
@@ -99,7 +102,10 @@ func splitScenarios(text string) []string {
 }
 
 // Run runs one scenario in simulated time, and returns its text with the actual output.
-func Run(t *testing.T, text string) string {
+func Run(t *testing.T, text string) string { return Observe(t, text, func(*fsm.State) {}) }
+
+// Observe is like Run, and calls check with the store after each line that has steps.
+func Observe(t *testing.T, text string, check func(*fsm.State)) string {
 	var out strings.Builder
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, &out)
@@ -109,8 +115,12 @@ func Run(t *testing.T, text string) string {
 			}
 			w.line = strings.TrimSpace(line)
 			fmt.Fprintln(&out, w.line)
-			if !strings.HasPrefix(line, "#") && !strings.HasPrefix(line, "== ") {
-				w.runLine(w.line)
+			if w.line == "" || strings.HasPrefix(line, "#") || strings.HasPrefix(line, "== ") {
+				continue
+			}
+			w.runLine(w.line)
+			if w.s != nil {
+				check(w.s)
 			}
 		}
 	})
