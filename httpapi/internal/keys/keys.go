@@ -40,6 +40,8 @@ type Handlers struct {
 	Log        hclog.Logger
 	WholeBatch int64           // bytes up to which the batch of a proxy is read before it is answered
 	Draining   context.Context // ends with Handler.Drain
+
+	reports rollouts.Index
 }
 
 // PutKey writes the body to a key.

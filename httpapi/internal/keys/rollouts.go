@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"context"
 	"net/http"
 	"slices"
 	"strings"
@@ -30,7 +31,10 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 		return err
 	}
 	mayRead := func(key string) bool { return state.Allows(c.Who, fsm.RightRead, key) }
-	status := rollouts.Query{Prefix: prefix, MayRead: mayRead, Limit: limit, Stages: stages}.Status(state)
+	status := rollouts.Query{
+		Prefix: prefix, MayRead: mayRead, Limit: limit, Stages: stages,
+		Index: &h.reports, Written: writtenReports(c.Context(), h.Watches.Node),
+	}.Status(state)
 	status.HeldBy = rollouts.HeldBy(state, prefix)
 	list := call.JsonList{Call: c}
 	for _, consumer := range status.Consumers {
@@ -47,6 +51,30 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 	}
 	list.Send(w, status)
 	return nil
+}
+
+// maxIndexedRevisions is how many events a node keeps. To find older ones costs more than a walk over the reports.
+const maxIndexedRevisions = 16_384
+
+// writtenReports finds the new reports in the recent changes of a node.
+func writtenReports(ctx context.Context, changes changeSource) rollouts.Written {
+	return func(after, upTo uint64) (keys []string, known bool) {
+		if upTo-after > maxIndexedRevisions {
+			return nil, false
+		}
+		watcher, err := changes.Watch(ctx, wire.RolloutPrefix, after)
+		if err != nil {
+			return nil, false
+		}
+		defer watcher.Close()
+		events, delivered, err := watcher.NewEvents()
+		for _, event := range events {
+			for _, change := range event.Changes {
+				keys = append(keys, change.Key)
+			}
+		}
+		return keys, err == nil && delivered >= upTo
+	}
 }
 
 // ListRollouts returns the latest rollout of each prefix that the caller may read, and how its consumers are doing.
@@ -86,7 +114,7 @@ func (h *Handlers) ListRollouts(w http.ResponseWriter, c *call.Call) error {
 }
 
 // readRollouts returns the state and the limit for both routes. They count as long lists, because they
-// walk over all reports.
+// may walk over all reports.
 func (h *Handlers) readRollouts(w http.ResponseWriter, c *call.Call) (state *fsm.State, read wire.Read, limit int, err error) {
 	if limit, err = c.QueryLimit(); err != nil {
 		return nil, read, 0, err

@@ -58,10 +58,16 @@ func (s source) matches(v *fsm.Value) bool {
 	return s.revision == v.Revision && bytes.Equal(s.data, v.Data) // which is immediate for the same address
 }
 
-// era changes when the cache must be emptied.
+// era changes when the cache and an Index must be emptied.
 type era struct {
 	erasedIndex uint64
+	floor       uint64 // rises with a restore
 	period      int64
+}
+
+func eraOf(s *fsm.State) era {
+	floor, _ := s.Floor()
+	return era{s.ErasedIndex(), floor, s.ClockMs() / cachePeriod.Milliseconds()}
 }
 
 // CacheBytes returns about how much memory the decoded reports and records take.
@@ -89,7 +95,7 @@ func decodeOnce[T any](s *fsm.State, id slotID, values []*fsm.Value, decode func
 }
 
 func (c *cache) find(s *fsm.State, id slotID) *slot {
-	now := era{s.ErasedIndex(), s.ClockMs() / cachePeriod.Milliseconds()}
+	now := eraOf(s)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.slots == nil || c.era != now {

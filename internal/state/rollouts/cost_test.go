@@ -20,6 +20,8 @@ type largeFleet struct {
 	s         *fsm.State
 	consumers []*consumer
 	record    rollouts.Record
+	index     *rollouts.Index
+	written   []string // reports since the last poll
 }
 
 type consumer struct {
@@ -29,7 +31,7 @@ type consumer struct {
 }
 
 func newLargeFleet(tb testing.TB, services, consumers int) *largeFleet {
-	f := &largeFleet{tb: tb, s: fsm.New()}
+	f := &largeFleet{tb: tb, s: fsm.New(), index: &rollouts.Index{}}
 	f.apply("", &fsm.Raise{Level: fsm.KnownLevel()})
 	f.change()
 	for n := range consumers {
@@ -65,6 +67,7 @@ func (f *largeFleet) report(c *consumer, state string) {
 		c.Running = c.Revision
 	}
 	value, _ := json.Marshal(c.ConsumerReport) // it has only texts and numbers
+	f.written = append(f.written, c.key)
 	put := &fsm.Put{Key: c.key, Value: value, Token: c.token}
 	if c.token != 0 {
 		f.apply("", put)
@@ -117,7 +120,12 @@ func (f *largeFleet) retainRecords(n int) {
 }
 
 func (f *largeFleet) poll(prefix string) *wire.RolloutStatus {
-	return rollouts.Query{Prefix: prefix, MayRead: readsAll, Limit: 5, Stages: true}.Status(f.s)
+	keys := f.written
+	f.written = nil
+	return rollouts.Query{
+		Prefix: prefix, MayRead: readsAll, Limit: 5, Stages: true,
+		Index: f.index, Written: func(_, _ uint64) ([]string, bool) { return keys, true },
+	}.Status(f.s)
 }
 
 func (f *largeFleet) scrape() { rollouts.Trees(f.s, readsAll) }
@@ -140,6 +148,18 @@ func TestStatusSkipsOtherServices(t *testing.T) {
 			t.Errorf("%s: %d consumers of other services add %v allocations", state, others, more)
 		}
 	}
+}
+
+// If this fails, each poll walks over all reports. An empty cache shows which ones it looks at.
+func TestIndexReadsOnlyNewReports(t *testing.T) {
+	f := newLargeFleet(t, 10, 100)
+	f.poll("cfg/0/")
+	f.report(f.consumers[1], wire.ConsumerHealthy)
+	rollouts.WithCache(1<<20, func() {
+		if got := rollouts.CountDecodes(func() { f.poll("cfg/0/") }); got != 11 {
+			t.Errorf("the status reads %d reports, want its own 10 and the new one", got)
+		}
+	})
 }
 
 // If this fails, scrapes, polls or reads of a key's history decode the same values again and again.
@@ -225,7 +245,12 @@ func BenchmarkFleet(b *testing.B) {
 			f.reportAll(wire.ConsumerHealthy)
 		}
 		run("service", pollOne)
-		run("service-cold", func() { rollouts.WithCache(32<<20, pollOne) })
+		pollWithoutIndex := func() {
+			f.index = &rollouts.Index{}
+			pollOne()
+		}
+		run("service-unindexed", pollWithoutIndex)
+		run("service-cold", func() { rollouts.WithCache(32<<20, pollWithoutIndex) })
 		run("no-consumers", func() { f.poll("other/") })
 		run("scrape", f.scrape)
 

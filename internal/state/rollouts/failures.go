@@ -1,7 +1,6 @@
 package rollouts
 
 import (
-	"math"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -69,7 +68,7 @@ func firstFailed(p *process) version {
 	if p.hasDiedTrying() { // that is worse than an earlier refusal, which therefore doesn't excuse it
 		return first
 	}
-	for r := range p.reports(math.MaxInt64) {
+	for r := range p.reports(anyValue) {
 		if r.State == wire.ConsumerHealthy && r.Failed == 0 {
 			break
 		}
@@ -129,7 +128,7 @@ func (f *Fleet) wasCorrected(x *failure, p *process, keys version) bool {
 		some, _ := f.past.areMended(f.examine(&soFar).comparison, in)
 		return some
 	}
-	for _, v := range decodeHistory(f.s, p.entry).healthy {
+	for _, v := range f.healthyVersions(p) {
 		if !f.past.covers(p.layers, v, keys) && isMended(v) {
 			return isMended(keys)
 		}

@@ -132,7 +132,8 @@ func (f *Fleet) survived(s *service, d time.Duration) version {
 	}
 	for _, i := range s.instances {
 		for _, p := range i.processes {
-			for r := range p.reports(p.livedUntilMs(f.nowMs) - d.Milliseconds()) {
+			upToMs := p.livedUntilMs(f.nowMs) - d.Milliseconds()
+			for r := range p.reports(func(v *fsm.Value) bool { return v.WallMs <= upToMs }) {
 				if r.Running <= f.s.Revision() {
 					best = newest(best, newVersion(r.Running, r.RunningHeld))
 					break
@@ -152,7 +153,7 @@ func (f *Fleet) everHealthy(s *service) []version {
 	all := []version{}
 	for _, i := range s.instances {
 		for _, p := range i.processes {
-			all = append(all, decodeHistory(f.s, p.entry).healthy...)
+			all = append(all, f.healthyVersions(p)...)
 		}
 	}
 	slices.SortFunc(all, func(a, b version) int { return cmp.Compare(a.revision, b.revision) })
@@ -172,8 +173,11 @@ func (f *Fleet) refusedChanges() map[uint64]bool {
 		if p == nil {
 			continue
 		}
-		for _, r := range decodeHistory(f.s, e).refusals {
-			if change := f.past.lastWriteUpTo(p.layers, r.failed); change > r.running {
+		for r := range p.reports(mayHaveFailed) {
+			if r.Failed == 0 || r.Running == 0 {
+				continue
+			}
+			if change := f.past.lastWriteUpTo(p.layers, r.Failed); change > r.Running {
 				refused[change] = true
 			}
 		}

@@ -179,11 +179,13 @@ func (p *process) hasDiedTrying() bool {
 	return p.end.isCrash() && p.State == wire.ConsumerTrying && p.Running != 0 && p.Revision > p.Failed
 }
 
-// reports yields those of its kept reports that were written up to a time, the newest first.
-func (p *process) reports(upToMs int64) iter.Seq[*wire.ConsumerReport] {
+func anyValue(*fsm.Value) bool { return true }
+
+// reports yields those of its kept reports whose values are wanted, the newest first.
+func (p *process) reports(wanted func(*fsm.Value) bool) iter.Seq[*wire.ConsumerReport] {
 	return func(yield func(*wire.ConsumerReport) bool) {
 		for _, v := range append([]*fsm.Value{p.entry.Now}, p.entry.Earlier...) {
-			if v.Deleted || v.WallMs > upToMs {
+			if v.Deleted || !wanted(v) {
 				continue
 			}
 			r := &p.last.ConsumerReport

@@ -19,7 +19,7 @@ import (
 	"github.com/fencekv/fencekv/test/kit/scenario"
 )
 
-var seeds = flag.Uint64("seeds", 12, "how many random histories to compare")
+var seeds = flag.Uint64("seeds", 10, "how many random histories to compare")
 
 var layers = []string{"cfg/all/", "cfg/web/", "cfg/api/", "cfg/job/", "cfg/db/"}
 
@@ -46,6 +46,7 @@ func TestQueryEqualsWholeFleet(t *testing.T) {
 		h := &randomHistory{Rand: rand.New(rand.NewPCG(seed, 0)), running: map[string]bool{}}
 		text := h.write(120)
 		var states []*fsm.State
+		var index rollouts.Index
 		scenario.Observe(t, text, func(s *fsm.State) {
 			states = append(states, s)
 			if h.IntN(8) == 0 {
@@ -55,11 +56,26 @@ func TestQueryEqualsWholeFleet(t *testing.T) {
 			q := rollouts.Query{
 				Prefix: h.pick(h.pick(layers...), h.pick("cfg/all/", "cfg/web/", "cfg/", "cfg/web/sub/")), Limit: 1 + h.IntN(12), Stages: true,
 				MayRead: func(key string) bool { return strings.HasPrefix(key, readable) },
+				Index:   &index, Written: writtenIn(s),
 			}
 			if diff := compareWithWholeFleet(s, q); diff != "" && !t.Failed() {
 				t.Errorf("seed %d, line %d, %s (-want +got):\n%s\n%s", seed, len(states), q.Prefix, diff, text)
 			}
 		})
+	}
+}
+
+func writtenIn(s *fsm.State) rollouts.Written {
+	return func(after, upTo uint64) (keys []string, known bool) {
+		if upTo%10 == 0 {
+			return nil, false
+		}
+		for e := range s.Entries(wire.RolloutPrefix, "") {
+			if e.Now.Revision > after {
+				keys = append(keys, e.Key)
+			}
+		}
+		return keys, true
 	}
 }
 

@@ -53,11 +53,11 @@ type storedReport struct {
 
 // readReport returns false if e is no report.
 func readReport(s *fsm.State, e *fsm.Entry) (storedReport, bool) {
-	infix := strings.LastIndex(e.Key, wire.ConsumerInfix)
-	if infix < 0 || !e.Now.Deleted && !e.Now.Leased { // an ordinary key would never end
+	home, ok := homeOf(e.Key)
+	if !ok || !e.Now.Deleted && !e.Now.Leased { // an ordinary key would never end
 		return storedReport{}, false
 	}
-	r := storedReport{home: e.Key[len(wire.RolloutPrefix):infix], said: lastReport(e)}
+	r := storedReport{home: home, said: lastReport(e)}
 	if r.said == nil {
 		r.report = newReport(wire.ConsumerReport{Name: e.Now.Holder, Prefixes: []string{r.home}})
 		return r, true
@@ -91,30 +91,16 @@ func mayHaveFailed(v *fsm.Value) bool {
 	return bytes.Contains(v.Data, []byte(`\u00`))
 }
 
-// reportHistory sums up the kept reports of a process, the newest first.
-type reportHistory struct {
-	healthy  []version // the keys with which they say that it has been healthy
-	refusals []refusal
-}
-
-// refusal is that of a process which had been healthy. Its fields are those of a report.
-type refusal struct{ running, failed uint64 }
-
-func decodeHistory(s *fsm.State, e *fsm.Entry) *reportHistory {
-	values := append([]*fsm.Value{e.Now}, e.Earlier...)
-	return decodeOnce(s, slotID{key: e.Key, history: true}, values, func() (*reportHistory, int) {
-		h, words := &reportHistory{}, 6
-		for _, v := range values {
-			var r wire.ConsumerReport
-			if v.Deleted || json.Unmarshal(v.Data, &r) != nil || r.Running == 0 {
-				continue
-			}
-			h.healthy = append(h.healthy, newVersion(r.Running, r.RunningHeld))
-			words += cap(r.RunningHeld)
-			if r.Failed != 0 {
-				h.refusals = append(h.refusals, refusal{r.Running, r.Failed})
+// healthyVersions returns the keys with which the kept reports of a process say that it has been healthy.
+func (f *Fleet) healthyVersions(p *process) []version {
+	values := append([]*fsm.Value{p.entry.Now}, p.entry.Earlier...)
+	return decodeOnce(f.s, slotID{key: p.entry.Key, history: true}, values, func() (healthy []version, size int) {
+		for r := range p.reports(anyValue) {
+			if r.Running != 0 {
+				healthy = append(healthy, newVersion(r.Running, r.RunningHeld))
+				size += 8 * cap(r.RunningHeld)
 			}
 		}
-		return h, 8 * (words + 4*cap(h.healthy) + 2*cap(h.refusals))
+		return healthy, size + 32*cap(healthy)
 	})
 }
