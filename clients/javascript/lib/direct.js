@@ -153,6 +153,8 @@ export class DirectHttp {
     try {
       const contents = Object.fromEntries(
         this.#files.map(([option, file]) => [option, runtime.fs.readFileSync(file, "utf8")]));
+      const known = this.#contents;
+      if (known && this.#files.every(([name]) => contents[name] === known[name])) return known;
       runtime.tls.createSecureContext(contents); // does the key fit?
       this.#contents = contents;
     } catch (cause) {
