@@ -9,7 +9,7 @@ import { checkNoOptions, checkNotString, errorOf, failureOf, hintsOf, invalid } 
 import { otherStoreError, problemError, replacedError, strangerError } from "./errors.js";
 import { watchEndError } from "./errors.js";
 import { lacksFile } from "./files.js";
-import { hedge } from "./hedge.js";
+import { hedge, waitsOut } from "./hedge.js";
 import { Exchange, linesOf } from "./http.js";
 import { Login } from "./login.js";
 import { Lookups } from "./lookups.js";
@@ -191,6 +191,7 @@ export class Nodes {
         return await this.#attempt(endpoint, copy, attemptMs);
       } catch (/** @type {any} */ error) {
         if (signal.aborted || ticket.retired) throw error;
+        if (waitsOut(this.#endpoints, endpoint, error, options.stay)) throw error;
         const lasting = this.#isLasting(error);
         if ((lasting || !isFinal(error)) && !isLocal(error)) {
           await this.#endpoints.leave(endpoint, !error.status || lasting, pace.ttlMs / 24);

@@ -84,11 +84,12 @@ export class Pacer {
   /**
    * Returns when the endpoint may get a copy of a hedged request, or 0 if that is now.
    * @param {object} endpoint @param {PacedTraffic} traffic
+   * @param {boolean} stays a report prefers the endpoint, even if that is slow
    */
-  readyAt(endpoint, traffic) {
+  readyAt(endpoint, traffic, stays = false) {
     const backoffEnd = this.#backoffEnd(endpoint, traffic);
     if (!this.#target(endpoint).isSlow(traffic.patient)) return backoffEnd;
-    if (traffic.patient && this.#endpoints.several) return Infinity;
+    if (traffic.patient && this.#endpoints.several && !stays) return Infinity;
     return Math.max(backoffEnd, this.#budgetAt(endpoint, traffic).tokenAt());
   }
 

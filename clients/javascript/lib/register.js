@@ -3,10 +3,11 @@
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
 import { hexOf, jsonOf, latin1, pathOf, post, randomId, webCrypto } from "./encoding.js";
 import { errorOf, invalid } from "./errors.js";
+import { ReportLease } from "./reportlease.js";
 import { ENDPOINT_CODES, isPassing } from "./retries.js";
 import { backoff, Deadline, onAbort, sleep, sleepUnless, Stopwatch } from "./time.js";
 import { until, within } from "./time.js";
-import { PATIENT, REPORT_PACE, REPORT_PASSES_MS, URGENT, urgentPace } from "./traffic.js";
+import { PATIENT, REPORT_PACE, URGENT, urgentPace } from "./traffic.js";
 
 const HORIZON_MS = 4500; // a longer TTL doesn't slow down renewals and retries, except of a report
 const STRETCHES = [1, 2, 4]; // of a turn, in horizons. The store may only be slow
@@ -22,19 +23,21 @@ const MAX_PUT_PAUSE_MS = 5000; // of a report
 export class Registration {
   #nodes;
   #turns;
-  #put;
+  #put; // takes a new lease. That of a report has a StatusReport in its field report
   #traffic;
   #pace;
   #onError;
   #closed = new AbortController();
   #givenUp = new AbortController(); // some time after close
   #outdated = new AbortController(); // the value of the last put, or all after close
-  #news = new AbortController(); // ends a pause between two tries, after a new value or close
+  #news = new AbortController(); // ends the pauses between tries
   #onPut = new AbortController(); // aborts after a put of the newest value, or after trouble
   #farewell; // the reason with which close deletes the key, if it does
   #done;
   #token; // of the last put
   #leaseId; // of the last put, unless that lease is known to be over
+  /** @type {ReportLease | undefined} */
+  #reportLease;
   #sent = new Stopwatch(); // started with the last answered request
   #lastsMs = 0; // from then on
   #reported; // the code of the last trouble since a success
@@ -57,7 +60,8 @@ export class Registration {
   static replace(registration, put) {
     registration.#put = put;
     registration.#outdated.abort();
-    registration.#news.abort();
+    if (put.report.pressing) registration.#reportLease?.overtake();
+    registration.#endPauses();
   }
 
   // Waits a moment until the value that was just given is stored, unless there is trouble.
@@ -83,7 +87,8 @@ export class Registration {
   }
 
   async close() {
-    for (const each of [this.#closed, this.#outdated, this.#news, this.#onPut]) each.abort();
+    for (const each of [this.#closed, this.#outdated, this.#onPut]) each.abort();
+    this.#endPauses();
     this.#hurry();
     const cancel = new Deadline(CLOSE_PATIENCE_MS).onExpiry(() => this.#givenUp.abort());
     await this.#done;
@@ -98,15 +103,23 @@ export class Registration {
     this.#nodes.pacer.notify();
   }
 
+  #endPauses() {
+    const before = this.#news;
+    this.#news = new AbortController();
+    before.abort();
+  }
+
   async #run() {
     const { signal } = this.#closed;
     for (let refusals = 0; !signal.aborted; ) {
       let pauseMs = 100;
       let pauseEnd = signal;
       try {
-        if (await this.#putKey()) {
+        // The old lease is renewed meanwhile, because the put may be slow.
+        const granted = await this.#putKey().finally(() => this.#reportLease?.stop());
+        if (granted) {
           refusals = 0;
-          await this.#keepRenewing();
+          await (this.#traffic.patient ? this.#keepUpdating(granted) : this.#keepRenewing());
           continue;
         }
       } catch (/** @type {any} */ error) {
@@ -118,6 +131,7 @@ export class Registration {
       }
       await sleep(pauseMs * (0.5 + Math.random()), pauseEnd);
     }
+    this.#reportLease?.stop();
     if (!this.#leaseId) return;
     // If these fail, the key ends with its TTL.
     const sendLast = (request) => this.#send(request, this.#givenUp, "end").catch(() => {});
@@ -132,13 +146,46 @@ export class Registration {
   async #putKey() {
     const put = this.#put;
     this.#outdated = new AbortController();
-    const answer = await this.#send({ ...put, requestId: await randomId() }, this.#givenUp, "put");
+    const request = { ...put, requestId: await randomId() };
+    const canWait = () => !put.report.pressing && !this.#put.report.pressing;
+    const stay = put.report && this.#stay(canWait);
+    const answer = await this.#send(request, this.#givenUp, "put", { stay });
     const { leaseId, token } = jsonOf(answer);
-    if (!leaseId) return false; // the key has ended since a first copy
+    if (!leaseId) return undefined; // the key has ended since a first copy
     [this.#leaseId, this.#token] = [leaseId, token];
     this.#confirm(answer);
     if (put === this.#put) this.#onPut.abort();
-    return true;
+    return answer;
+  }
+
+  /** Returns when a report needs a new lease, or after close. @param {object} granted */
+  async #keepUpdating(granted) {
+    const lease = new ReportLease(this.key, granted, this.#send.bind(this), (renewed) => {
+      this.#confirm(renewed);
+      this.#endPauses();
+      this.#nodes.pacer.notify(); // the consumer may have moved
+    });
+    this.#reportLease = lease;
+    const unlisten = onAbort(this.#givenUp.signal, () => lease.stop());
+    while (!this.#closed.signal.aborted && !lease.stopped.aborted) {
+      if (!this.#outdated.signal.aborted) {
+        await sleepUnless(Infinity, [this.#outdated.signal, lease.stopped]);
+        continue;
+      }
+      const { report } = this.#put;
+      this.#outdated = new AbortController();
+      if (!(await lease.update(report, this.#stay(() => !report.pressing)))) break;
+      this.#reported = undefined;
+      if (report === this.#put.report) this.#onPut.abort();
+    }
+    unlisten();
+    if (lease.isLost) [this.#leaseId, this.#lastsMs] = [undefined, 0];
+  }
+
+  /** @param {() => boolean} canWait @returns {import("./hedge.js").Stay} */
+  #stay(canWait) {
+    const { signal } = this.#closed;
+    return { canWait, until: () => (signal.aborted ? 0 : this.#reportLease?.lateAt ?? 0) };
   }
 
   // Returns when the key needs a new put, or after close.
@@ -149,7 +196,6 @@ export class Registration {
         await sleep(Math.max(0, this.#pace.ttlMs / 3 - this.#sent.elapsedMs), signal);
         if (signal.aborted) return;
         const answer = await this.#send(this.#leaseRequest("renew"), this.#closed, "renewal");
-        if (!answer) return;
         this.#confirm(answer);
       }
     } catch (/** @type {any} */ error) {
@@ -173,18 +219,17 @@ export class Registration {
     this.#sent = answer.sent;
     this.#lastsMs = jsonOf(answer).remainingMs;
     this.#reported = undefined;
-    const sentAt = performance.now() - answer.sent.elapsedMs;
-    if (this.#traffic.patient) this.#traffic.passes = REPORT_PASSES_MS.map((ms) => sentAt + ms);
   }
 
   /**
    * Repeats a request. While the key is not listed, that needs a turn, except after close.
-   * The renewal of a report returns nothing once the key has expired.
+   * With limitMs it needs none, and returns nothing after that time.
    * @param {object} request @param {AbortController} end
    * @param {"put" | "renewal" | "end"} job
+   * @param {{traffic?: any, pace?: any, stay?: any, limitMs?: number, warns?: boolean}} [how]
    */
-  async #send(request, { signal }, job) {
-    const { patient } = this.#traffic;
+  async #send(request, { signal }, job, how = {}) {
+    const { traffic = this.#traffic, pace = this.#pace, stay, limitMs, warns = true } = how;
     const harmless = job !== "put";
     const detail = "The nodes are silent.\nCheck the network.";
     let last = errorOf({ code: "unreachable", title: "No response", detail });
@@ -195,15 +240,13 @@ export class Registration {
     };
     let failures = 0;
     const pause = (usualMs, limit) => {
-      const isSlowPut = patient && job === "put" && until(this.#traffic.eagerUntil) === 0;
+      const isSlowPut = traffic.patient && job === "put" && until(traffic.eagerUntil) === 0;
       const putMs = () => Math.min(backoff(failures++, MAX_PUT_PAUSE_MS), MAX_PUT_PAUSE_MS);
-      const untilPass = Math.min(...this.#traffic.passes.map(until));
-      this.#news = new AbortController();
+      const untilPass = Math.min(...traffic.passes.map(until));
       const ms = Math.min(isSlowPut ? putMs() : usualMs, untilPass);
       return sleepUnless(ms, [limit, this.#news.signal]);
     };
-    const pacing = { traffic: this.#traffic, pace: this.#pace, owner: this.#givenUp.signal, pause };
-    const options = { ...pacing, isFinal, harmless };
+    const options = { traffic, pace, stay, owner: this.#givenUp.signal, pause, isFinal, harmless };
     const tryFor = async (ms) => {
       const limit = within(ms, signal);
       try {
@@ -218,10 +261,12 @@ export class Registration {
         limit.abort();
       }
     };
-    const cancel = new Deadline(HORIZON_MS).onExpiry(() => this.#reported || this.#report(last));
+    const cancel = new Deadline(HORIZON_MS).onExpiry(() => {
+      if (warns && !this.#reported) this.#report(last);
+    });
     try {
+      if (limitMs) return await tryFor(limitMs);
       let answer = this.listed && (await tryFor(this.#lastsMs - this.#sent.elapsedMs));
-      if (patient && job === "renewal") return answer;
       for (let turn = 0; !answer; turn++) {
         answer = await this.#turns.run(this.#closed.signal, () => {
           if (turn === 0 && !harmless) this.#closed.signal.throwIfAborted(); // nothing was sent

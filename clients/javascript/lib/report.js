@@ -38,7 +38,9 @@ export class Reporter {
     if (this.#closed || JSON.stringify(report) === JSON.stringify(this.#report)) return;
     this.#report = report;
     this.hasValues ||= state === "healthy";
-    const put = this.#put(JSON.stringify(report));
+    const text = JSON.stringify(report);
+    const pressing = state !== "healthy";
+    const put = { ...this.#put(text), report: { text, pressing } };
     if (this.#registration) {
       Registration.replace(this.#registration, put);
     } else {
@@ -48,7 +50,7 @@ export class Reporter {
         Registration.removeAtExit(this.#registration, farewell);
       });
     }
-    if (state !== "healthy") await Registration.awaitPut(this.#registration);
+    if (pressing) await Registration.awaitPut(this.#registration);
   }
 
   close(farewell) {

@@ -32,6 +32,7 @@ export const QUICK_COPY_MS = 400; // between its copies. A response that takes s
 export const QUICK_COPIES = 6; // for one request, and the tokens of the allowance
 
 export const REPORT_TTL_MS = 15_000;
+export const REPORT_LATE_MS = 6500; // after a renewal, when the next one gets its copy
 export const REPORT_PASSES_MS = [7000, 13_500]; // before a report is overdue, and before it expires
 
 /**

@@ -113,7 +113,7 @@ func runProgram(t *testing.T, name string, args ...string) {
 			t.Fatal(broken)
 		}
 	}
-	for _, c := range slices.Concat(loadCases, lossyCases) {
+	for _, c := range slices.Concat(loadCases, lossyCases, reportCases) {
 		t.Run(c.name, func(t *testing.T) { runLoadCase(t, c, program) })
 		if broken != nil {
 			t.Fatal(broken)

@@ -26,5 +26,6 @@
 //
 // The cases in load_test.go count tries and connections during faults. Their calls have the default TTL, last
 // for "forMs", and then end in an orderly way: follow (the layer "k/", with its report), register, and keep (a lock).
+// In reports_test.go the configuration changes meanwhile.
 // The Go client also runs them over links. Package network has the faults that need real connections.
 package contract

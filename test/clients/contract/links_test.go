@@ -2,6 +2,7 @@ package contract
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -53,8 +54,8 @@ func (c *nodeConn) serve() {
 		if err != nil {
 			return
 		}
-		request.Body.Close()
-		response := c.respond(ctx, link.Request{Method: request.Method, Target: request.RequestURI, Header: request.Header}, first)
+		body, _ := io.ReadAll(request.Body) // the next read fails too
+		response := c.respond(ctx, link.Request{Method: request.Method, Target: request.RequestURI, Header: request.Header}, body, first)
 		if response == nil {
 			return
 		}
@@ -82,6 +83,7 @@ func (c *nodeConn) serveLink(ctx context.Context, frames *link.Conn) {
 	pong := link.Frame{Kind: link.KindNode, Payload: names.Append(nil)}
 	frames.Send(pong)
 	cancels := map[uint32]context.CancelFunc{}
+	uploads := map[uint32]func(piece []byte){}
 	for {
 		frame, err := frames.Read()
 		if err != nil {
@@ -95,8 +97,16 @@ func (c *nodeConn) serveLink(ctx context.Context, frames *link.Conn) {
 		case link.KindCall, link.KindRequest:
 			var call context.Context
 			call, cancels[frame.ID] = context.WithCancel(ctx)
-			request := c.parse(frame)
-			go func() { sendResponse(frames, frame.ID, c.respond(call, request, false)) }()
+			request, body := c.parse(frame)
+			uploads[frame.ID] = func(piece []byte) {
+				body = append(body, piece...)
+				if int64(len(body)) >= request.Length {
+					go func() { sendResponse(frames, frame.ID, c.respond(call, request, body, false)) }()
+				}
+			}
+			uploads[frame.ID](nil)
+		case link.KindData:
+			uploads[frame.ID](frame.Payload)
 		}
 	}
 }
@@ -111,7 +121,7 @@ func (c *nodeConn) whenRunning(do func()) {
 	time.AfterFunc(duration(atMs-nowMs), do)
 }
 
-func (c *nodeConn) parse(frame link.Frame) (request link.Request) {
+func (c *nodeConn) parse(frame link.Frame) (request link.Request, body []byte) {
 	var err error
 	if frame.Kind == link.KindRequest {
 		err = request.Parse(frame.Payload)
@@ -119,17 +129,17 @@ func (c *nodeConn) parse(frame link.Frame) (request link.Request) {
 		var call link.Call
 		err = call.Parse(frame.Payload)
 		request.Method, _ = call.Op.Route()
-		request.Target, _, request.Header, _ = call.HTTP()
+		request.Target, _, request.Header, body = call.HTTP()
 	}
 	if err != nil {
 		c.adapter.t.Error(err)
 	}
-	return request
+	return request, bytes.Clone(body)
 }
 
 // respond waits for the cluster's response. It returns nil if the call or the connection ends before.
-func (c *nodeConn) respond(ctx context.Context, r link.Request, connects bool) *http.Response {
-	response, _ := c.adapter.exchange(ctx, event{Method: r.Method, URL: endpointPrefix + c.node + r.Target, connects: connects}, r.Header)
+func (c *nodeConn) respond(ctx context.Context, r link.Request, body []byte, connects bool) *http.Response {
+	response, _ := c.adapter.exchange(ctx, event{Method: r.Method, URL: endpointPrefix + c.node + r.Target, Body: string(body), connects: connects}, r.Header)
 	if response == nil && ctx.Err() == nil {
 		c.conn.Close()
 	}

@@ -88,7 +88,7 @@ func runLoadCaseOn(t *testing.T, c loadCase, cluster *playedCluster, client adap
 	}
 	if t.Failed() {
 		for _, x := range cluster.exchanges {
-			t.Logf("%7.0f ms  %-8s n%s  answered at %.0f  new connection: %t", x.atMs, x.kind, x.node, x.answeredMs, x.connects)
+			t.Logf("%7.0f ms  %-8s %-8s n%s  answered at %.0f  new connection: %t", x.atMs, x.kind, x.state, x.node, x.answeredMs, x.connects)
 		}
 	}
 }

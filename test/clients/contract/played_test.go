@@ -3,6 +3,7 @@ package contract
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"net/http"
@@ -29,6 +30,13 @@ const (
 	busy                    // each response takes busyMs
 	lost                    // requests get no response
 	lossy                   // a random third of them gets none
+
+	changed     // the configuration changes at fromMs
+	slowHealthy // each report that says healthy takes slowMs
+	lostHealthy // it gets no response
+	overloaded  // puts, updates and renewals get 503
+	limited     // they get 429
+	fenced      // updates are refused
 )
 
 const (
@@ -42,9 +50,11 @@ const (
 // exchange is a request, or a dial that was refused.
 type exchange struct {
 	kind       string // dial, upgrade, status, read, poll, put (with a new lease), update, renew, release or farewell
+	state      string // of the report in a put or an update
+	request    event
 	node       string
 	atMs       float64
-	answeredMs float64 // infinite without a response
+	answeredMs float64 // infinite without a success
 	connects   bool    // no connection to the node was idle
 }
 
@@ -81,11 +91,13 @@ func (c *playedCluster) respond(e event) reply {
 		return reply{Fault: "down"}
 	}
 	x.kind = kindOf(e, to)
+	x.request = e
+	x.state = reportedState(x)
 	endMs := c.responseTime(x)
 	r := c.playResponse(x, e, endMs+c.beganMs)
 	if outage := c.during(down, x.node, x.atMs, endMs); outage != nil {
 		endMs, r = max(outage.fromMs, x.atMs), reply{Fault: "cut"}
-	} else {
+	} else if r.Status < http.StatusBadRequest {
 		x.answeredMs = endMs
 	}
 	x.connects = e.connects
@@ -107,10 +119,42 @@ func (c *playedCluster) during(kind faultKind, node string, fromMs, toMs float64
 	return nil
 }
 
+// has reports whether a request meets a fault when it is sent.
+func (c *playedCluster) has(kind faultKind, x exchange) bool {
+	return c.during(kind, x.node, x.atMs, x.atMs) != nil
+}
+
+// version returns the number of the configuration at a time, and its ETag.
+func (c *playedCluster) version(atMs float64) (number int, etag string) {
+	for _, f := range c.faults {
+		if f.kind == changed && f.fromMs <= atMs {
+			number++
+		}
+	}
+	return number, fmt.Sprintf(`"%d"`, number+1)
+}
+
+// pollTime returns for how long a poll waits for news.
+func (c *playedCluster) pollTime(x exchange) float64 {
+	if _, etag := c.version(x.atMs); x.request.Headers["If-None-Match"] != etag {
+		return 0
+	}
+	if next := c.during(changed, x.node, x.atMs, x.atMs+pollMs); next != nil {
+		return next.fromMs - x.atMs
+	}
+	return pollMs
+}
+
 func (c *playedCluster) responseTime(x exchange) float64 {
 	endMs := x.atMs + promptMs
 	if x.kind == "poll" {
-		endMs += pollMs
+		endMs += c.pollTime(x)
+	}
+	if x.state == wire.ConsumerHealthy && c.has(slowHealthy, x) {
+		endMs += slowMs
+	}
+	if x.state == wire.ConsumerHealthy && c.has(lostHealthy, x) {
+		endMs += lostMs
 	}
 	if c.during(slow, x.node, x.atMs, x.atMs) != nil {
 		endMs += slowMs
@@ -163,10 +207,36 @@ func kindOf(e event, to *url.URL) string {
 	return "status"
 }
 
-// playResponse returns a success that is sent at atMs of the adapter's clock. The configuration never changes.
+// reportedState returns nothing unless the request stores a report.
+func reportedState(x exchange) string {
+	value := []byte(x.request.Body)
+	var acquire wire.Value
+	if x.kind == "put" && json.Unmarshal(value, &acquire) == nil {
+		value, _ = acquire.Bytes() // a damaged value has no state
+	}
+	var report wire.ConsumerReport
+	_ = json.Unmarshal(value, &report) // neither has any other body
+	return report.State
+}
+
+// verdict returns how a node responds, in the words of cases.txt.
+func (c *playedCluster) verdict(x exchange) try {
+	isWrite := kinds("put update renew").counts(x)
+	switch {
+	case isWrite && c.has(overloaded, x):
+		return try{response: string(wire.CodeOverloaded), options: options{"retry-after": "1"}}
+	case isWrite && c.has(limited, x):
+		return try{response: string(wire.CodeTooManyRequests), options: options{"retry-after": "1"}}
+	case x.kind == "update" && c.has(fenced, x):
+		return try{response: string(wire.CodeStaleOwner)}
+	}
+	return try{response: "ok", options: options{"leader": c.leader}}
+}
+
+// playResponse returns a response that is sent at atMs of the adapter's clock.
 func (c *playedCluster) playResponse(x exchange, e event, atMs float64) reply {
-	const etag = `"1"`
-	r := play(try{response: "ok", options: options{"leader": c.leader}}, atMs, 15_000)
+	version, etag := c.version(atMs - c.beganMs)
+	r := play(c.verdict(x), atMs, 15_000)
 	r.Headers[wire.HeaderNode] = "n" + x.node
 	if x.kind != "read" && x.kind != "poll" {
 		return r
@@ -176,7 +246,8 @@ func (c *playedCluster) playResponse(x exchange, e event, atMs float64) reply {
 		return r
 	}
 	text, _ := json.Marshal(wire.Config{ // it can be encoded
-		Document: json.RawMessage(`{"a":1}`), Digest: "digest", ETag: etag, Store: "ours", Revision: uint64(revisionAt(atMs)), Held: []uint64{},
+		Document: fmt.Appendf(nil, `{"a":%d}`, version), Digest: fmt.Sprint("digest", version),
+		ETag: etag, Store: "ours", Revision: uint64(revisionAt(atMs)), Held: []uint64{},
 	})
 	r.Body = string(text) + "\n"
 	return r

@@ -44,6 +44,10 @@ class Failure(Exception):
         self.store_id = store_id  # that has refused
         self.proxied = proxied  # a proxy may have sent an earlier copy without telling us
 
+    def is_busy(self) -> bool:
+        """Report whether the node works, but has no room for the request at the moment."""
+        return self.problem.get("status") == 429 or self.code == "overloaded"
+
 
 class NoToken(Failure):
     """There is no token for a login. That says nothing about the node."""

@@ -28,6 +28,8 @@ class Hedge:
     2. A node whose copy has failed gets the next one after a short pause.
     3. A node that stays silent for a sixth of ttl gets another one, if the budget allows it.
     4. At a lossy endpoint, the first copies follow each other quickly.
+    5. Until stay_until, a call waits at the node that is followed, if can_wait is true or the node
+       has said that it is busy. It then has only one try at a time.
     """
 
     kind: ClassVar[Kind] = Kind.URGENT
@@ -38,6 +40,9 @@ class Hedge:
     is_final: Callable[[Failure], bool]
     is_wanted: Callable[[], bool]
     last: Failure | None = None
+    stay_until: Callable[[], float] = field(default=lambda: -math.inf)
+    can_wait: Callable[[], bool] = field(default=lambda: False)
+    _was_turned_away: bool = False  # by a busy node, in the current race
     _received: bool = False  # a copy that has failed may have taken effect
     _under_way: list[Copy] = field(default_factory=list)
     # The results of the current race. None only wakes it.
@@ -72,6 +77,7 @@ class Hedge:
     def _race(self) -> Answer | None:
         """Like run, but also return None when all copies have failed."""
         self._ended = queue.SimpleQueue()
+        self._was_turned_away = False
         due: dict[Endpoint, float] = {}  # when the nodes that have had a copy get the next one
         widen_at, pauses, first = -math.inf, self._backoff(), self._first()
         tries = 0
@@ -82,10 +88,11 @@ class Hedge:
                     widen_at = now + self._widen_after()
                 tries += 1
                 due[endpoint] = now + self._overdue_after(endpoint, tries)
-                self._start(Copy(endpoint, self.kind, due[endpoint]))
+                self._start(Copy(endpoint, self.kind, max(due[endpoint], self._held_until(due))))
                 continue
             _cancel.check()
-            wait = min([TICK, *(at - now for at in (widen_at, *due.values()) if at > now)])
+            times = widen_at, self._held_until(due), *due.values()
+            wait = min([TICK, *(at - now for at in times if at > now)])
             if not (ended := self._await_result(wait)):
                 continue
             copy, result = ended
@@ -93,16 +100,20 @@ class Hedge:
                 earlier = self._under_way[: self._under_way.index(copy)]
                 self.caller.nodes.pool.way(copy.endpoint).note_success(copy, earlier)
                 if list(due) != [first]:  # later calls must not wait for a silent node
-                    self._move_to(result.endpoint, {first, *due})
+                    self._move_to(result.endpoint, first, set(due))
                 return result
             if not isinstance(result, Failure) or self.is_final(result):
                 raise result
             self.last = result
             self._received |= result.received
             self._under_way.remove(copy)
-            if not self._under_way:
+            retry_at = time.monotonic() + next(pauses)
+            if self._waits_out(result):
+                self._was_turned_away = True
+                retry_at = min(retry_at + result.pause, self.stay_until())
+            elif not self._under_way:
                 break
-            due[result.endpoint] = time.monotonic() + next(pauses)
+            due[result.endpoint] = retry_at
         return None
 
     def _await_result(self, seconds: float) -> tuple[Copy, Answer | Exception] | None:
@@ -114,10 +125,33 @@ class Hedge:
 
     def _list_due(self, due: dict[Endpoint, float], widen_at: float, now: float) -> list[Endpoint]:
         """Return the nodes whose time for a copy has come, the most overdue one first."""
+        if now < self._held_until(due):
+            home = next(iter(due))
+            return [home] if due[home] <= now and not self._has_copy(home) else []
         listed, first = self.caller.nodes.endpoints, self._first()
         index = listed.index(first) if first in listed else 0
         times = {each: due.get(each, widen_at) for each in [*listed[index:], *listed[:index]]}
         return sorted((each for each in times if times[each] <= now), key=times.__getitem__)
+
+    def _held_until(self, due: dict[Endpoint, float]) -> float:
+        """Return until when a race gets no further copies. That ends if the consumer moves."""
+        began_at_home = next(iter(due), None) == self.caller.nodes.home
+        waits = self._was_turned_away or self.can_wait()
+        return self.stay_until() if began_at_home and waits else -math.inf
+
+    def _stays_at(self, endpoint: Endpoint) -> bool:
+        return endpoint == self.caller.nodes.home and time.monotonic() < self.stay_until()
+
+    def _waits_out(self, failure: Failure) -> bool:
+        return failure.is_busy() and self._stays_at(failure.endpoint)
+
+    def _has_copy(self, endpoint: Endpoint) -> bool:
+        return any(copy.endpoint == endpoint for copy in self._under_way)
+
+    def _is_fault(self, copy: Copy, failure: Failure) -> bool:
+        if self._waits_out(failure) or self.caller.nodes.is_abandoned_report(copy):
+            return False
+        return failure.lasting or not self.is_final(failure)
 
     def _start(self, copy: Copy) -> None:
         ended = self._ended
@@ -132,7 +166,7 @@ class Hedge:
             except Skipped as error:
                 result = error
             except Exception as error:
-                if isinstance(error, Failure) and (error.lasting or not self.is_final(error)):
+                if isinstance(error, Failure) and self._is_fault(copy, error):
                     nodes.switch_from(copy.endpoint, error)
                 result = error
             way.copies.discard(copy)
@@ -151,8 +185,8 @@ class Hedge:
     def _first(self) -> Endpoint:
         return self.caller.nodes.current
 
-    def _move_to(self, endpoint: Endpoint, passed: set[Endpoint]) -> None:
-        if self.caller.nodes.current in passed:
+    def _move_to(self, endpoint: Endpoint, first: Endpoint, asked: set[Endpoint]) -> None:
+        if self.caller.nodes.current in {first, *asked}:
             self.caller.nodes.current = endpoint
 
     def _choose(self, due: list[Endpoint]) -> Endpoint | None:
@@ -198,8 +232,11 @@ class PatientHedge(Hedge):
     def _first(self) -> Endpoint:
         return self.caller.nodes.home
 
-    def _move_to(self, endpoint: Endpoint, passed: set[Endpoint]) -> None:
-        self.caller.nodes.home = endpoint
+    def _move_to(self, endpoint: Endpoint, first: Endpoint, asked: set[Endpoint]) -> None:
+        nodes = self.caller.nodes
+        # A node that was skipped because it owed a response may have sent that meanwhile.
+        if nodes.home in asked or nodes.pool.way(nodes.home).is_silent(self.kind):
+            nodes.home = endpoint
 
     def _choose(self, due: list[Endpoint]) -> Endpoint | None:
         traffic = self.caller.nodes.traffic
@@ -215,8 +252,11 @@ class PatientHedge(Hedge):
         way = self.caller.nodes.pool.way(endpoint)
         if len(self.caller.nodes.endpoints) == 1:
             return way.admits_copy(self.kind)
-        has_copy = any(copy.endpoint == endpoint for copy in self._under_way)
-        return not has_copy and not way.is_silent(self.kind)
+        if self._has_copy(endpoint):
+            return False
+        if self._stays_at(endpoint):
+            return way.admits_copy(self.kind)
+        return not way.is_silent(self.kind)
 
     def _widen_after(self) -> float:
         return _traffic.REPORT_COPY_AFTER

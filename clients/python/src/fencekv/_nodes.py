@@ -99,6 +99,10 @@ class Nodes:
             self.home = following
         return following
 
+    def is_abandoned_report(self, copy: Copy) -> bool:
+        """Report whether a copy's failure must not move the consumer. Newer tries decide that."""
+        return copy.kind.is_patient and not copy.wanted and copy.endpoint == self.home
+
     def probe(self, endpoint: Endpoint, call: Call, deadline: float) -> None:
         """Raise Failure unless a node of the client's store answers where call is about to go."""
         status = Call("GET", "/v1/status", lane=call.lane, kind=call.kind, copy=call.copy)
@@ -222,6 +226,8 @@ class Nodes:
             if self.pool.way(endpoint).state(call) is State.RETIRED:
                 why = "a newer connection has replaced this one"
                 raise Skipped(endpoint, why, retry=True, received=bool(connection)) from error
+            if connection and call.copy and self.is_abandoned_report(call.copy):
+                raise Skipped(endpoint, error, retry=True, received=True) from error
             untrusted = isinstance(error, ssl.SSLCertVerificationError)
             raise Failure(
                 endpoint,
@@ -256,9 +262,11 @@ class Nodes:
         way = self.pool.way(endpoint)
         if way.state(call) is State.RETIRED:
             return
-        failure = Failure(endpoint, "timed out", retry=True, received=True, silent=True)
-        self._note_fault(call, failure)
-        self.switch_from(endpoint, failure)
+        # A consumer's node may only be busy, so it stays until another one has responded.
+        if not call.kind.is_patient or endpoint != self.home:
+            failure = Failure(endpoint, "timed out", retry=True, received=True, silent=True)
+            self._note_fault(call, failure)
+            self.switch_from(endpoint, failure)
         while (now := _clock.now()) < sent + LINGER and way.state(call) is not State.RETIRED:
             yield min(now + _LINGER_STEP, sent + LINGER)
 

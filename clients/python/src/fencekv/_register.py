@@ -149,7 +149,7 @@ class Registration:
         renew = partial(send_renewal, self._caller, self.key, self._granted.json()["leaseId"])
         try:
             self._sleep(self._term[0], self._horizon / 3, self._is_current)
-            while self._is_current() and (answer := self._send_renewal(renew)):
+            while self._is_current() and (answer := self._send(renew, self._is_open)):
                 self._confirm(answer)
                 self._sleep(answer.sent, self._horizon / 3, self._is_current)
         except Failure as failure:
@@ -161,9 +161,6 @@ class Registration:
 
     def _send_put(self, send: Send, value: Call) -> Answer | None:
         return self._send(send, self._has_time)
-
-    def _send_renewal(self, send: Send) -> Answer | None:
-        return self._send(send, self._is_open)
 
     def _send(self, send: Send, is_wanted: Callable[[], bool]) -> Answer | None:
         """Repeat a put or a renewal. While the key is not listed, that needs a turn."""

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from ._call import Call
-from ._report_key import ReportKey
+from ._report_key import Report, ReportKey
 
 _MAX_FIELDS = 5  # in a reason
 
@@ -29,7 +29,7 @@ class Reporter:
         prefixes: list[str],
         name: str,
         put: Callable[[str, str], Call],
-        register: Callable[[str, Call, bool], ReportKey],
+        register: Callable[[str, Report], ReportKey],
     ) -> None:
         self.key = f"rollouts/{prefixes[-1]}@consumers/{secrets.token_hex(16)}"
         for prefix in prefixes:
@@ -58,14 +58,14 @@ class Reporter:
             return
         self._report = report
         present = {name: value for name, value in report.items() if value not in (None, "", [])}
-        put = self._put(self.key, json.dumps(present))
-        pressing = state != "healthy"
+        text = json.dumps(present)
+        newest = Report(text.encode(), self._put(self.key, text), pressing=state != "healthy")
         if self._registration:
-            self._registration.replace(put, pressing)
+            self._registration.replace(newest)
         else:
-            self._registration = self._register(self.key, put, pressing)
+            self._registration = self._register(self.key, newest)
             self._remove_if_closed()
-        if pressing:
+        if newest.pressing:
             self._registration.await_put()
 
     def is_refusing_all(self) -> bool:

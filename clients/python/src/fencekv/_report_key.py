@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import math
+import queue
 import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
+from typing import NamedTuple
 
-from . import _cancel, _clock, _traffic
+from . import _cancel, _clock, _fork, _traffic
 from ._call import Answer, Call
 from ._caller import Caller, new_request
 from ._errors import Error, RefusedError
 from ._failure import Failure
-from ._hedge import PatientHedge
+from ._files import Lane
+from ._hedge import TICK, PatientHedge
 from ._register import Registration, Send, is_refusal
+from ._report_lease import ReportLease
 from ._turns import Turns
 
 _PUT_TIMEOUT = 3  # for so long, a consumer waits for the put of a pressing report
@@ -25,10 +29,17 @@ _UNSEEN = (
 )
 
 
+class Report(NamedTuple):
+    body: bytes
+    put: Call  # stores it with a new lease
+    pressing: bool  # a rollout must get it even if the consumer crashes next
+
+
 class ReportKey(Registration):
     """A registration whose value changes, and whose traffic is patient.
 
-    A report is pressing if a rollout must get it even if the consumer crashes next.
+    An update stores a value under the lease that the key has. Unless that succeeds, a put takes a
+    new lease, whose token also fences a late copy of the update.
     """
 
     _max_horizon = _traffic.REPORT_TTL
@@ -38,32 +49,41 @@ class ReportKey(Registration):
         self,
         caller: Caller,
         key: str,
-        put: Call,
-        pressing: bool,
+        report: Report,
         on_error: Callable[[Error], object] | None,
     ) -> None:
         self._farewell = ""  # if set, the key is deleted with this reason
+        self._newest = report
+        self._lease: ReportLease | None = None
         self._hedge: PatientHedge | None = None  # the latest one
+        self._waiter: queue.SimpleQueue[None] | None = None  # wakes await_put
         self._exemptions = _traffic.Exemptions()
-        if pressing:
+        if report.pressing:
             self._exemptions.until = time.monotonic() + _PUT_TIMEOUT
-        super().__init__(caller, Turns(), key, put, _traffic.REPORT_TTL, on_error)
+        super().__init__(caller, Turns(), key, report.put, _traffic.REPORT_TTL, on_error)
 
-    def replace(self, put: Call, pressing: bool) -> None:
+    def replace(self, report: Report) -> None:
         now = time.monotonic()
-        if pressing:
+        if report.pressing:
             self._exemptions.until = max(self._exemptions.until, now + _PUT_TIMEOUT)
-        self._exemptions.moments = [now, *(at for at in self._exemptions.moments if at > now)]
-        self._put = put
+        self._exemptions.moments = [now]
+        self._put = report.put
+        self._newest = report
         self._wake_thread()
 
     def await_put(self) -> None:
         """Wait a moment until the newest value is stored, unless there is trouble."""
         end = time.monotonic() + _PUT_TIMEOUT
-        while self._stored is not self._put and not self._reported and time.monotonic() < end:
-            if not self._is_open():
-                return
-            _cancel.sleep(0.01)
+        waiter: queue.SimpleQueue[None] = queue.SimpleQueue()
+        self._waiter = waiter
+        while self._is_open() and self._stored is not self._put and not self._reported:
+            if (left := end - time.monotonic()) <= 0:
+                break
+            with suppress(queue.Empty):
+                waiter.get(timeout=_clock.announce(min(left, TICK)))
+            _fork.halt_if_inherited()
+            _cancel.check()
+        self._waiter = None
 
     def leave(self, farewell: str) -> None:
         """Like close, but first delete the key with a reason, unless that is empty."""
@@ -76,6 +96,80 @@ class ReportKey(Registration):
         super()._wake_thread()
         if hedge := self._hedge:
             hedge.wake()
+        self._wake_waiter()
+
+    def _wake_waiter(self) -> None:
+        if (waiter := self._waiter) is not None:
+            waiter.put(None)
+
+    def _run(self) -> None:
+        try:
+            super()._run()
+        finally:
+            self._drop_lease()
+
+    def _put_key(self) -> bool:
+        try:
+            return super()._put_key()
+        finally:
+            self._drop_lease()  # only now, because the put may be slow
+
+    def _drop_lease(self) -> None:
+        if self._lease:
+            self._lease.stop()
+        self._lease = None
+
+    def _keep_renewing(self) -> None:
+        """Send updates. Return when the key needs a new lease, or after close."""
+        assert self._granted
+        self._lease = lease = ReportLease(
+            self._caller, self.key, self._granted, self._note_news, self._report_outage
+        )
+        lease.start()
+        while self._is_open() and lease.is_kept:
+            report = self._newest
+            is_being_replaced = report.put is not self._put
+            if is_being_replaced or report.put is self._stored:
+                self._wake_waiter()
+                with suppress(queue.Empty):
+                    self._wake.get(timeout=_traffic.REPORT_TTL)
+                _fork.halt_if_inherited()
+            elif lease.is_punctual() and self._update(lease, report):
+                self._reported = ""
+                self._stored = report.put
+            else:
+                break
+        if lease.is_lost:
+            self._granted = None
+
+    def _note_news(self) -> None:
+        if (lease := self._lease) and lease.is_kept:  # it was renewed
+            self._reported = ""
+            if self._is_current():
+                return
+            self._exemptions.moments = [time.monotonic()]
+        self._wake_thread()
+
+    def _update(self, lease: ReportLease, report: Report) -> bool:
+        # Without If-Match, an expired token would create a lasting key below cluster level 3.
+        headers = {"Fence-Token": lease.token, "If-Match": "*", "Content-Type": "application/json"}
+        put = Call("PUT", "/v1/kv/" + self.key, {}, headers, report.body, new_request())
+        put.lane = Lane.RENEWAL
+        began = _clock.now()
+
+        def is_wanted() -> bool:
+            limit: float = _traffic.REPORT_UPDATE_TIMEOUT
+            if report.pressing:
+                self._report_outage(began, hedge)
+            elif self._newest.pressing:
+                limit = _traffic.REPORT_OVERTAKE_AFTER
+            return self._has_time() and lease.is_kept and _clock.now() - began < limit
+
+        hedge = self._new_put_hedge(partial(self._caller.send_once, put), is_wanted)
+        hedge.can_wait = lambda: not report.pressing
+        with suppress(Failure):
+            return hedge.run() is not None
+        return False
 
     def _describe_effect(self, error: Error) -> str:
         if isinstance(error, RefusedError):
@@ -86,8 +180,10 @@ class ReportKey(Registration):
         if self._on_error and isinstance(error, RefusedError):  # on_error gets only the exception
             error._effect = _UNSEEN + ": "
         super()._report(trouble, error)
+        self._wake_waiter()
 
     def _remove(self, granted: Answer) -> None:
+        self._drop_lease()
         # The delete needs the token below cluster level 3. From then on, the token may be stale.
         for token in (granted.json().get("token"), None) if self._farewell else ():
             headers = {"Fence-Token": token, "Change-Reason": self._farewell}
@@ -110,26 +206,20 @@ class ReportKey(Registration):
             # A late copy of this value must not overwrite a newer one.
             return self._has_time() and (self._put is value or hedge.is_in_doubt())
 
+        report = self._newest
+        hedge = self._new_put_hedge(send, is_wanted)
+        hedge.can_wait = lambda: not (report.pressing or self._newest.pressing)
+        return hedge.run()
+
+    def _new_put_hedge(self, send: Send, is_wanted: Callable[[], bool]) -> PatientHedge:
         hedge = self._new_hedge(send, is_wanted)
         hedge.pauses = _traffic.REPORT_FAULT_PAUSES
-        return hedge.run()
+        hedge.stay_until = self._stay_until
+        return hedge
 
-    def _send_renewal(self, send: Send) -> Answer | None:
-        began = _clock.now()
-
-        def is_wanted() -> bool:
-            self._report_outage(began, hedge)
-            # A new value waits a moment for the connection that the renewal uses.
-            is_recent = _clock.now() - began < _traffic.REPORT_COPY_AFTER
-            return self.listed and (self._is_current() or is_recent)
-
-        hedge = self._new_hedge(send, is_wanted)
-        return hedge.run()
-
-    def _confirm(self, answer: Answer) -> None:
-        super()._confirm(answer)
-        sent = answer.sent.monotonic
-        self._exemptions.moments = [sent + after for after in _traffic.REPORT_LAST_CHANCES]
+    def _stay_until(self) -> float:
+        lease = self._lease
+        return lease.late_at() if lease and self._is_open() else -math.inf
 
     def _new_hedge(self, send: Send, is_wanted: Callable[[], bool]) -> PatientHedge:
         self._hedge = PatientHedge(

@@ -18,6 +18,9 @@ LINGER = 20  # seconds that a slow handshake or request stays under way, to save
 # The pace of a report, in seconds.
 REPORT_TTL = 15  # it is renewed after a third of that
 REPORT_COPY_AFTER = 1.5  # then one more node gets a copy
+REPORT_LATE_AFTER = REPORT_TTL / 3 + REPORT_COPY_AFTER  # since a confirmed send
+REPORT_UPDATE_TIMEOUT = 10  # then an update may be lost, and a new lease replaces it
+REPORT_OVERTAKE_AFTER = 0.5  # the same for one that holds up a pressing report
 REPORT_LAST_CHANCES = 7, 13.5  # after a confirmed send: before it is overdue, and before it expires
 REPORT_FAULT_PAUSES = 0.1, 5  # the first and the longest pause after a failed put
 

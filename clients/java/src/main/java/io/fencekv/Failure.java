@@ -107,6 +107,11 @@ final class Failure extends Exception {
     return !code().isEmpty();
   }
 
+  /** Reports whether the node works, but has no room for the request at the moment. */
+  boolean isOverload() {
+    return head.status() == 429 || "overloaded".equals(code());
+  }
+
   boolean isRefusal() {
     return hasCode() && kind != Kind.PASSING;
   }

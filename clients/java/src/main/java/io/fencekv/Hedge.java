@@ -24,24 +24,34 @@ import java.util.function.Supplier;
  *   <li>A node that owes a response gets another one, over a new connection from the budget. For a
  *       report, it must also be the only endpoint.
  *   <li>At a lossy endpoint, the first urgent copies follow each other quickly.
+ *   <li>During its {@link Stay}, a report waits at the node that is followed, if it can or if the
+ *       node has said that it is busy. It then has only one try at a time.
  * </ol>
  */
 final class Hedge {
+  private static final long OUTAGE_AFTER = 4500;
+
   private final Caller caller;
   private final Routes routes;
   private final Platform platform;
   private final Pace pace;
   private final Sender sender;
   private final Predicate<Failure> isFinal;
+  private final Stay stay;
   private volatile String trouble = "";
 
   Hedge(Caller caller, Pace pace, Sender sender, Predicate<Failure> isFinal) {
+    this(caller, pace, sender, isFinal, Stay.NONE);
+  }
+
+  Hedge(Caller caller, Pace pace, Sender sender, Predicate<Failure> isFinal, Stay stay) {
     this.caller = caller;
     this.routes = caller.routes();
     this.platform = caller.platform();
     this.pace = pace;
     this.sender = sender;
     this.isFinal = isFinal;
+    this.stay = stay;
   }
 
   /**
@@ -66,6 +76,26 @@ final class Hedge {
   /** Says why the last run has no response. It is empty after a success. */
   String trouble() {
     return trouble;
+  }
+
+  /** Returns timeLeft for a run that begins now, which also reports an outage. */
+  LongSupplier warning(Trouble outage, LongSupplier timeLeft) {
+    long began = platform.running();
+    return () -> {
+      long left = timeLeft.getAsLong();
+      if (left > 0 && platform.running() - began > OUTAGE_AFTER) {
+        outage.report(new UnavailableException(trouble, null));
+      }
+      return left;
+    };
+  }
+
+  private long stayLeftAt(Endpoint endpoint) {
+    return routes.home().equals(endpoint) ? stay.left().getAsLong() : 0;
+  }
+
+  private boolean waitsOut(Endpoint endpoint, Failure failure) {
+    return failure.isOverload() && stayLeftAt(endpoint) > 0;
   }
 
   private void pause(Backoff pauses, LongSupplier left) {
@@ -99,6 +129,8 @@ final class Hedge {
     private final Deque<Copy> inTime = new ArrayDeque<>(); // those younger than an ordinary try
     private long widenAt = platform.monotonic();
     private int tries;
+    private Endpoint first; // where it has begun
+    private boolean turnedAway; // by a busy node
     private volatile boolean over;
 
     Response run(LongSupplier left) throws Failure {
@@ -112,7 +144,9 @@ final class Hedge {
     private Response awaitResponse(LongSupplier left) throws Failure {
       Backoff pauses = pace.shortPauses();
       while (left.getAsLong() > 0) {
-        blameOverdue();
+        if (heldFor() <= 0) {
+          blameOverdue();
+        }
         Result result = platform.poll(results, Math.min(sendIfDue(), left.getAsLong()));
         if (result == null) {
           continue;
@@ -128,11 +162,18 @@ final class Hedge {
         trouble = result.failure().getMessage();
         underWay.remove(result.copy());
         inTime.remove(result.copy());
+        Endpoint failed = result.copy().endpoint();
+        long now = platform.monotonic();
+        if (waitsOut(failed, result.failure())) {
+          turnedAway = true;
+          long asked = Math.min(result.failure().head().number("Retry-After"), 60) * 1000;
+          due.put(failed, now + Math.min(asked + pauses.next(), stayLeftAt(failed)));
+          continue;
+        }
         if (underWay.isEmpty()) {
           break;
         }
-        long now = platform.monotonic();
-        due.put(result.copy().endpoint(), now + Math.min(pauses.next(), pace.untilLastCall()));
+        due.put(failed, now + Math.min(pauses.next(), pace.untilLastCall()));
         widenAt = pace.isPatient() ? now : widenAt; // a report has no time for a second wait
       }
       return null;
@@ -140,9 +181,14 @@ final class Hedge {
 
     /** Starts the next copy and returns 0, or returns the time until it is due. */
     private long sendIfDue() {
+      long held = heldFor();
+      if (held > 0 && hasCopy(first)) {
+        return held;
+      }
       List<Endpoint> all = routes.endpoints();
       Collections.rotate(all, -Math.max(all.indexOf(routes.firstFor(pace.traffic())), 0));
-      Endpoint next = Collections.min(all, Comparator.comparingLong(this::dueAt));
+      Endpoint next =
+          held > 0 ? first : Collections.min(all, Comparator.comparingLong(this::dueAt));
       long now = platform.monotonic();
       if (dueAt(next) > now) {
         return dueAt(next) - now;
@@ -150,6 +196,9 @@ final class Hedge {
       Budget budget = caller.nodes().pool().budget();
       var lane = Pool.Lane.of(next, pace.traffic());
       long repeatAfter = pace.repeatAfter(caller.tryTimeout());
+      if (first == null) {
+        first = next;
+      }
       tries++;
       if (tries <= Budget.QUICK_COPIES && budget.isLossy(lane)) {
         repeatAfter = Math.min(repeatAfter, Budget.QUICK_COPY_AFTER);
@@ -158,7 +207,7 @@ final class Hedge {
         widenAt = now + pace.copyAfter();
       }
       Ticket ticket = Ticket.ofCopy();
-      if (underWay.stream().noneMatch(copy -> copy.endpoint().equals(next))) {
+      if (!hasCopy(next)) {
         start(next, ticket);
       } else if (!pace.isPatient()) {
         budget.markSlow(next); // the copy pays once its dial has succeeded
@@ -167,6 +216,15 @@ final class Hedge {
         start(next, ticket);
       }
       return 0;
+    }
+
+    /** Returns for how long it gets no further copies. That ends if the consumer moves. */
+    private long heldFor() {
+      return turnedAway || stay.canWait().getAsBoolean() ? stayLeftAt(first) : 0;
+    }
+
+    private boolean hasCopy(Endpoint endpoint) {
+      return underWay.stream().anyMatch(copy -> copy.endpoint().equals(endpoint));
     }
 
     private long dueAt(Endpoint endpoint) {
@@ -187,7 +245,7 @@ final class Hedge {
       try {
         return new Result(copy, sender.send(lingering, copy.endpoint()), null);
       } catch (Failure failure) {
-        if (!over) {
+        if (!over && !waitsOut(copy.endpoint(), failure)) {
           routes.switchFrom(copy.endpoint(), failure);
         }
         return new Result(copy, null, failure);

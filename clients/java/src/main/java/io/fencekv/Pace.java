@@ -3,12 +3,14 @@ package io.fencekv;
 import java.util.List;
 import java.util.concurrent.ArrayBlockingQueue;
 import java.util.concurrent.BlockingQueue;
+import java.util.function.BooleanSupplier;
 
 /** Says when one lease is tried again. That of a report is patient, and all others are urgent. */
 final class Pace {
   /** A report is renewed after 5 s, and rollouts take it for overdue after 7.5 s. */
   static final long REPORT_TTL = 15_000;
-  private static final long REPORT_COPY_AFTER = 1500;
+  static final long REPORT_COPY_AFTER = 1500;
+  static final long REPORT_LATE_AFTER = REPORT_TTL / 3 + REPORT_COPY_AFTER;
   // At these times after a renewal, one try skips the backoff: before overdue, and before expiry.
   private static final List<Long> LAST_CALLS = List.of(7000L, 13_500L);
   // It is at most 27 s with its jitter, so that a new right takes effect within 30 s.
@@ -73,6 +75,17 @@ final class Pace {
   void confirm(Platform.Moment sent) {
     confirmed = sent;
     nextLastCall = isPatient() ? 0 : LAST_CALLS.size();
+  }
+
+  /** Waits until the next renewal is due, while that is wanted. */
+  void awaitRenewal(BooleanSupplier isWanted) {
+    while (isWanted.getAsBoolean() && !Platform.isInterrupted()) {
+      long left = horizon / 3 - platform.since(confirmed);
+      if (left <= 0) {
+        return;
+      }
+      pause(left);
+    }
   }
 
   /** Lets all tries skip the backoff for a time from now. */

@@ -10,6 +10,7 @@ import java.util.concurrent.ArrayBlockingQueue;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.BooleanSupplier;
 import java.util.function.LongSupplier;
 import java.util.function.Supplier;
 
@@ -36,13 +37,14 @@ public final class Registration implements AutoCloseable {
   private final BlockingQueue<Boolean> ended = new LinkedBlockingQueue<>();
   private final AtomicReference<Platform.Moment> closedAt = new AtomicReference<>();
   private final BlockingQueue<Boolean> answered = new ArrayBlockingQueue<>(1);
-  private volatile byte[] wanted;
+  private volatile Value wanted;
   private volatile Supplier<String> farewell = () -> "";
 
   // Only the thread changes these. They are null while the key has no lease.
   private Json grant;
-  private volatile byte[] stored;
+  private volatile Value stored;
   private volatile Response confirmed;
+  private ReportLease reportLease;
 
   private Registration(Caller caller, String name, String value, long ttl, Pace pace) {
     this.caller = caller;
@@ -52,7 +54,7 @@ public final class Registration implements AutoCloseable {
     this.trouble = new Trouble(pace.isPatient() ? UNSEEN
         : "can't register " + Json.quote(key) + " at the moment, still trying");
     this.ttl = ttl;
-    this.wanted = Text.utf8(value);
+    this.wanted = new Value(Text.utf8(value), pace.traffic() == Traffic.PROMPT);
   }
 
   static Registration ofServer(Caller caller, String name, String value, long ttl) {
@@ -95,8 +97,10 @@ public final class Registration implements AutoCloseable {
     platform.start("registration " + key, () -> {
       try {
         keepListed();
+        stopRenewingReport();
         release();
       } finally {
+        stopRenewingReport();
         tasks.remove(this);
         ended.add(true);
       }
@@ -112,7 +116,7 @@ public final class Registration implements AutoCloseable {
 
   /** Gives a report another value. */
   void replace(String value, boolean prompt) {
-    wanted = Text.utf8(value);
+    wanted = new Value(Text.utf8(value), prompt);
     if (prompt) {
       pace.hurry(CLOSE_PATIENCE);
     }
@@ -147,24 +151,28 @@ public final class Registration implements AutoCloseable {
     }
   }
 
+  static boolean isRefusal(Failure failure) {
+    return failure.is(Failure.Kind.FINAL) || "unauthenticated".equals(failure.code());
+  }
+
   private void keepListed() {
     Backoff pauses = pace.refusalPauses();
     while (isOpen() && !Platform.isInterrupted()) {
       long pause = 100;
-      byte[] content = wanted;
+      Value content = wanted;
       String refusal = "";
       try {
-        // All copies are one request, so a late one doesn't bring the key back. The put continues
-        // after close, because only its response names the lease to release.
-        Call put = putOf(content);
-        Hedge.Sender once =
-            (via, to) -> via.probeAndSend(put, to, Retries.Round.FIRST, Long.MAX_VALUE);
-        Response granted = send(once, this::patience, pace::putPauses);
+        Response granted = putWithLease(content);
         if (granted != null && !granted.json().text("leaseId").isEmpty()) {
           pauses.reset();
-          stored = content;
-          answered.offer(true);
-          keepRenewing(granted);
+          grant = granted.json();
+          confirmed = granted;
+          noteStored(content);
+          if (pace.isPatient()) {
+            keepUpdating(granted);
+          } else {
+            keepRenewing(granted);
+          }
         }
       } catch (Failure failure) {
         if (!ABOUT_ONE_REQUEST.contains(failure.code())) {
@@ -181,24 +189,82 @@ public final class Registration implements AutoCloseable {
     }
   }
 
-  private Call putOf(byte[] content) {
+  // All copies are one request, so a late one doesn't bring the key back. The put continues after
+  // close, because only its response names the lease to release.
+  private Response putWithLease(Value value) throws Failure {
     var body = Map.of("holder", "put with a TTL", "ttlMs", ttl, "replace", true, "key", key,
-        "valueBase64", content);
-    return new Call("POST", "acquire/", key).json(body).as(Request.random(Request.NO_BASE, ""));
+        "valueBase64", value.bytes());
+    Call put = new Call("POST", "acquire/", key).json(body).as(Request.random(Request.NO_BASE, ""));
+    Hedge hedge = hedgeOf(put, () -> !value.prompt() && !wanted.prompt());
+    try {
+      return hedge.run(hedge.warning(trouble, this::patience), pace::putPauses);
+    } finally {
+      stopRenewingReport(); // only now, because the put may be slow
+    }
+  }
+
+  private Hedge hedgeOf(Call put, BooleanSupplier canWait) {
+    ReportLease lease = reportLease;
+    LongSupplier untilLate = () -> lease != null && isOpen() ? lease.untilLate() : 0;
+    Hedge.Sender once = (via, to) -> via.probeAndSend(put, to, Retries.Round.FIRST, Long.MAX_VALUE);
+    return new Hedge(caller, pace, once, Registration::isRefusal, new Stay(untilLate, canWait));
+  }
+
+  private void noteStored(Value value) {
+    trouble.clear();
+    stored = value;
+    answered.offer(true);
+  }
+
+  /** Returns when a report needs a new lease, or after close. */
+  private void keepUpdating(Response granted) {
+    var lease = new ReportLease(caller, granted, trouble);
+    reportLease = lease;
+    lease.start(pace::wake);
+    while (isOpen() && lease.isKept() && !Platform.isInterrupted()) {
+      Value value = wanted;
+      if (value == stored) {
+        pace.pause(Platform.TICK);
+      } else if (lease.untilLate() > 0 && update(lease, value)) {
+        noteStored(value);
+      } else {
+        break;
+      }
+    }
+    if (lease.isLost()) {
+      grant = null;
+    }
+  }
+
+  /** Reports whether it has stored a value. If not, a new lease must fence a late copy of that. */
+  private boolean update(ReportLease lease, Value value) {
+    Hedge hedge = hedgeOf(lease.updateOf(key, value.bytes()), () -> !value.prompt());
+    LongSupplier ownTime = lease.timeToUpdate(() -> wanted.prompt() && !value.prompt());
+    LongSupplier left = () -> Math.min(ownTime.getAsLong(), patience());
+    LongSupplier watched = value.prompt() ? hedge.warning(trouble, left) : left;
+    try {
+      return hedge.run(watched, pace::putPauses) != null;
+    } catch (Failure refused) {
+      return false;
+    }
+  }
+
+  private void stopRenewingReport() {
+    if (reportLease != null) {
+      reportLease.stop();
+    }
+    reportLease = null;
   }
 
   /** Returns when the key needs a new put, or after close. */
   private void keepRenewing(Response granted) {
-    grant = granted.json();
     Hedge.Sender renew = (via, to) -> via.sendOnce(Call.renewal(granted.json()), to);
     try {
-      for (Response r = granted; r != null; r = send(renew, this::timeToRenew, pace::shortPauses)) {
+      for (Response r = granted; r != null; r = send(renew, this::timeToRenew)) {
         confirmed = r;
         pace.confirm(r.sent());
         trouble.clear();
-        if (!awaitRenewal(r)) {
-          return;
-        }
+        pace.awaitRenewal(this::isOpen);
       }
     } catch (Failure failure) {
       if ("not_holder".equals(failure.code())) {
@@ -208,24 +274,9 @@ public final class Registration implements AutoCloseable {
     }
   }
 
-  // A registration asks until it hears that its lease has ended. A report has no tries to spare.
+  // A registration asks until it hears that its lease has ended.
   private long timeToRenew() {
-    if (!isOpen()) {
-      return 0;
-    }
-    return pace.isPatient() ? confirmed.leaseLeft(platform) : pace.horizon();
-  }
-
-  /** Returns false if the value has changed meanwhile. */
-  private boolean awaitRenewal(Response last) {
-    while (isOpen() && isCurrent() && !Platform.isInterrupted()) {
-      long left = pace.horizon() / 3 - platform.since(last.sent());
-      if (left <= 0) {
-        break;
-      }
-      pace.pause(left);
-    }
-    return isCurrent();
+    return isOpen() ? pace.horizon() : 0;
   }
 
   private boolean isCurrent() {
@@ -261,20 +312,12 @@ public final class Registration implements AutoCloseable {
   }
 
   private Response sendLast(Call call) throws Failure {
-    return send((via, to) -> via.sendOnce(call, to), this::patience, pace::shortPauses);
+    return send((via, to) -> via.sendOnce(call, to), this::patience);
   }
 
-  private Response send(Hedge.Sender sender, LongSupplier timeLeft, Supplier<Backoff> pauses)
-      throws Failure {
-    var hedge = new Hedge(caller, pace, sender,
-        failure -> failure.is(Failure.Kind.FINAL) || "unauthenticated".equals(failure.code()));
-    long began = platform.running();
-    return hedge.run(() -> {
-      if (platform.running() - began > HORIZON) {
-        trouble.report(new UnavailableException(hedge.trouble(), null));
-      }
-      return timeLeft.getAsLong();
-    }, pauses);
+  private Response send(Hedge.Sender sender, LongSupplier timeLeft) throws Failure {
+    var hedge = new Hedge(caller, pace, sender, Registration::isRefusal);
+    return hedge.run(hedge.warning(trouble, timeLeft), pace::shortPauses);
   }
 
   private void beginClose() {
@@ -299,4 +342,7 @@ public final class Registration implements AutoCloseable {
   private long patience() {
     return CLOSE_PATIENCE - (isOpen() ? 0 : platform.since(closedAt.get()));
   }
+
+  /** A report is prompt if a rollout must get it even if the consumer crashes next. */
+  private record Value(byte[] bytes, boolean prompt) {}
 }

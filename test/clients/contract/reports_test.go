@@ -1,0 +1,119 @@
+package contract
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// If one of these cases fails, a change scatters a fleet in that language, or a rollout misses a report.
+// The lease begins at 0 s, so it is renewed at 5 s, and that renewal gets its copy at 6.5 s.
+
+var reportCases = []loadCase{
+	{"a report keeps its lease", "follow", 3, 12_000, changesAt(2000, 4000, 8000), []limit{
+		onlyAt("1"), leases(1), updatesAreFenced, renewedEvery(5100, 11_000), atMost(2, connections, 0, 12_000),
+		stored("trying", 8000, 8015), stored("healthy", 8000, 8019),
+	}},
+	{
+		"a stream of reports delays no renewal", "follow", 3, 12_000,
+		append(changesAt(2000, 3300, 4600, 5900, 7200, 8500, 9800), fault{busy, "123", 1000, 12_000}),
+		[]limit{
+			onlyAt("1"), renewedEvery(5100+busyMs, 11_500),
+		},
+	},
+	{"a refused update takes a new lease at once", "follow", 3, 9000, append(changesAt(2000), fault{fenced, "123", 2000, 2008}), []limit{
+		onlyAt("1"), leases(2), stored("trying", 2000, 2050), stored("healthy", 2000, 2100), renewedEvery(5100, 8500),
+		atMost(1, kinds("renew"), 0, 9000),
+	}},
+	{"a slow healthy report gets no copy", "follow", 3, 9000, append(changesAt(500), fault{slowHealthy, "1", 500, 9000}), []limit{
+		onlyAt("1"), leases(1), stored("healthy", 4500, 4600), atMost(0, connections, 500, 9000),
+	}},
+	{"a renewal extends the wait for a healthy report", "follow", 3, 12_000, slowAcrossRenewal, []limit{
+		onlyAt("1"), leases(1), stored("healthy", 8000, 8100), renewedEvery(5100, 11_000), atMost(1, connections, 4000, 12_000),
+	}},
+	{"a slow healthy report gets no copy at a lone endpoint", "follow", 1, 12_000, slowAcrossRenewal, []limit{
+		atMost(2, kinds("put update"), 4000, 12_000), renewedEvery(5100, 11_000), atMost(1, connections, 4000, 12_000),
+	}},
+	{"a healthy report leaves a frozen node with the renewal", "follow", 3, 14_000, append(changesAt(2000), fault{frozen, "1", 2013, 60_000}), []limit{
+		atMost(0, awayFrom("1"), 0, 6450), stored("healthy", 6450, overdueMs), renewedEvery(overdueMs, 13_500),
+		atMost(0, awayFrom("2"), 7000, 14_000),
+	}},
+	{"a healthy report leaves a dead node at once", "follow", 3, 9000, append(changesAt(2000), fault{down, "1", 2013, 60_000}), []limit{
+		stored("healthy", 2013, 2400), renewedEvery(5100, 8500),
+	}},
+	{"trying leaves a frozen node while the program waits", "follow", 3, 9000, append(changesAt(2000), fault{frozen, "1", 2008, 60_000}), []limit{
+		stored("trying", 3500, 3600), stored("healthy", 3500, 3700), renewedEvery(5100, 8500),
+	}},
+	{"trying overtakes a slow report with a new lease", "follow", 3, 9000, append(changesAt(1000, 3000), fault{slowHealthy, "1", 1000, 2000}), []limit{
+		onlyAt("1"), leases(2), answered("put", 3000, 3300), stored("trying", 3000, 3300), stored("healthy", 3000, 3400),
+	}},
+	{"a lost healthy report is repeated at the same node", "follow", 3, 33_000, append(changesAt(2000), fault{lostHealthy, "1", 2000, 3000}), []limit{
+		onlyAt("1"), stored("healthy", 2000, 12_500), renewedEvery(5100, 32_000),
+	}},
+	{"a consumer stays if no other node is quicker", "follow", 3, 30_000, append(changesAt(2000), fault{slow, "123", 2000, 9900}), []limit{
+		stored("healthy", 2000, 12_000), atMost(0, awayFrom("1"), 12_000, 30_000),
+	}},
+	{"a report takes a new lease while its renewal is late", "follow", 1, 9000, append(changesAt(7000), fault{lost, "1", 4000, 6900}), []limit{
+		answered("put", 7000, 7600), stored("healthy", 7000, 7700),
+	}},
+	{"a report waits at an overloaded node", "follow", 3, 9000, append(changesAt(1000), fault{overloaded, "1", 1000, 3000}), waitsAtBusyNode},
+	{"a report waits at a node that limits it", "follow", 3, 9000, append(changesAt(1000), fault{limited, "1", 1000, 3000}), waitsAtBusyNode},
+	{"a renewal waits at an overloaded node", "follow", 3, 9000, []fault{{overloaded, "1", 4000, 5500}}, []limit{
+		onlyAt("1"), renewedEvery(6550, 8500),
+	}},
+	{"a report leaves an overloaded node before it is overdue", "follow", 3, 14_000, append(changesAt(2000), fault{overloaded, "1", 1000, 60_000}), []limit{
+		atMost(0, awayFrom("1"), 0, 6450), stored("healthy", 6450, overdueMs), renewedEvery(overdueMs, 13_500),
+	}},
+}
+
+var (
+	slowAcrossRenewal = append(changesAt(4000), fault{slowHealthy, "1", 4000, 9000})
+	waitsAtBusyNode   = []limit{onlyAt("1"), leases(1), stored("healthy", 3000, 5000), atMost(3, kinds("update"), 1000, 3000)}
+)
+
+func changesAt(timesMs ...float64) (changes []fault) {
+	for _, atMs := range timesMs {
+		changes = append(changes, fault{changed, "123", atMs, atMs})
+	}
+	return changes
+}
+
+func leases(most int) limit { return atMost(most, kinds("put"), 0, lostMs) }
+
+func awayFrom(node string) counted {
+	return counted{"tries away from n" + node, func(x exchange) bool { return x.node != node }}
+}
+
+// stored wants a report with a state to succeed between two times.
+func stored(state string, fromMs, toMs float64) limit {
+	return func(all []exchange) string {
+		reports := slices.DeleteFunc(slices.Clone(all), func(x exchange) bool { return x.state != state })
+		if wrong := answered("put update", fromMs, toMs)(reports); wrong != "" {
+			return state + ": " + wrong
+		}
+		return ""
+	}
+}
+
+// Without If-Match, an expired token could create a key that never ends, below cluster level 3.
+func updatesAreFenced(all []exchange) string {
+	wanted := map[string]string{wire.HeaderToken: "1", "If-Match": "*", "Content-Type": wire.TypeJSON}
+	taken := map[string]bool{"": true}
+	for _, x := range all {
+		if x.kind != "update" {
+			continue
+		}
+		for name, want := range wanted {
+			if got := x.request.Headers[name]; got != want {
+				return fmt.Sprintf("an update has the %s %q, want %q", name, got, want)
+			}
+		}
+		id := x.request.Headers[wire.HeaderRequestID]
+		if taken[id] {
+			return fmt.Sprintf("an update has the request ID %q, want a new one", id)
+		}
+		taken[id] = true
+	}
+	return ""
+}
