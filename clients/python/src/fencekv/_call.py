@@ -16,6 +16,9 @@ from ._files import Lane
 from ._transport import Endpoint, Group
 from ._types import Request
 
+_CONTROL = re.compile(rb"[\x00-\x1f\x7f]")
+_REQUEST_ID = re.compile("[!-~]{1,128}")
+
 
 class Moment(NamedTuple):
     """A reading of both clocks. The monotonic one stops while the machine is suspended."""
@@ -118,9 +121,9 @@ class Call:
             headers["Content-Type"] = "application/json"
             fields = without_none({**body, "waitMs": int(self.wait() * 1000) or None})
             body = json.dumps(fields, ensure_ascii=False).encode()
-        encoded = {name: str(value).encode() for name, value in without_none(headers).items()}
+        encoded = {name: str(each).encode() for name, each in headers.items() if each is not None}
         for name, value in encoded.items():
-            if re.search(rb"[\x00-\x1f\x7f]", value):
+            if _CONTROL.search(value):
                 raise ValueError(f"the header {name} has a control character\nUse one line.")
         target = quote(self.path) + ("?" + urlencode(query, doseq=True) if query else "")
         return self.method, target, encoded, body
@@ -131,9 +134,10 @@ class Answer(NamedTuple):
     body: bytes
     endpoint: Endpoint
     sent: Moment  # of the try that got this answer
+    parsed: Any = None  # the body, if it was checked
 
     def json(self) -> Any:
-        return json.loads(self.body)
+        return json.loads(self.body) if self.parsed is None else self.parsed
 
     def store_id(self) -> str:
         return self.headers.get("Fence-Store", "")
@@ -144,7 +148,7 @@ def without_none(fields: dict[str, Any]) -> dict[str, Any]:
 
 
 def _format_id(request_id: str) -> str:
-    if not re.fullmatch("[!-~]{1,128}", request_id):
+    if not _REQUEST_ID.fullmatch(request_id):
         raise ValueError(f"{request_id!r} is no request ID\nUse 1 to 128 visible ASCII characters.")
     # A node removes quotes, and ignores an ID without them that looks like a tracer's.
     return json.dumps(request_id) if request_id.startswith(('"', "|", "00-")) else request_id

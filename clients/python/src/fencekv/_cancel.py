@@ -82,16 +82,14 @@ def check() -> None:
         scope._check()
 
 
-@contextmanager
-def breaking(sock: socket.socket) -> Iterator[None]:
-    """Break the socket and raise Cancelled, if the call is cancelled before the block ends."""
+def run_breaking(sock: socket.socket, function: Callable[[], _T]) -> _T:
+    """Run function. If the call is cancelled meanwhile, break the socket and raise Cancelled."""
     if not (scope := _current()):
-        yield
-        return
+        return function()
     scope._use(sock)
     try:
-        if not scope._cancelled.is_set():
-            yield
+        scope._check()
+        return function()
     finally:
         scope._use(None)
         scope._check()
@@ -115,7 +113,7 @@ def _within(scope: Scope | None) -> Iterator[None]:
 
 
 def _current() -> Scope | None:
-    return _scopes.get(_thread_key())
+    return _scopes.get(_thread_key()) if _scopes else None
 
 
 def _set(key: tuple[int, int], scope: Scope | None) -> None:

@@ -30,7 +30,8 @@ _own = _Clock()
 
 def now() -> float:
     real = time.monotonic()
-    _own.paused += max(real - _own.due, 0)
+    if (late := real - _own.due) > 0:
+        _own.paused += late
     _own.due = real + _SLACK
     return real - _own.paused
 

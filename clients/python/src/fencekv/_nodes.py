@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import math
 import socket
 import ssl
@@ -129,13 +130,12 @@ class Nodes:
         """Return the complete answer to a successful try, or raise Failure."""
         sent = Moment.now()
         connection, response = self.open(call, endpoint, deadline)
-        answer = Answer(response.headers, self._read(connection, response), endpoint, sent)
-        if call.method != "GET":
-            try:
-                answer.json()  # a proxy may have cut it short
-            except ValueError as error:
-                raise Failure(endpoint, "damaged response", retry=True, received=True) from error
-        return answer
+        body = self._read(connection, response)
+        try:
+            parsed = None if call.method == "GET" else json.loads(body.decode())
+        except ValueError as error:  # a proxy may have cut it short
+            raise Failure(endpoint, "damaged response", retry=True, received=True) from error
+        return Answer(response.headers, body, endpoint, sent, parsed)
 
     def open(
         self, call: Call, endpoint: Endpoint, deadline: float
@@ -168,7 +168,7 @@ class Nodes:
         connection, response = self._exchange(call, secret, endpoint, deadline)
         if "Fencekv-Node" in response.headers:
             named, status = response.headers.get("Fence-Store", ""), response.status
-            if not self.store.accepts(endpoint, named, self.endpoints):
+            if not self.store.accepts(endpoint, named, lambda: self.endpoints):
                 connection.close()
                 why = "the node belongs to another cluster than the one that this client uses"
                 # The unknown of request_expired is only about the other store's records.
@@ -246,8 +246,9 @@ class Nodes:
         if "Fencekv-Node" not in response.headers:  # a proxy's own response proves nothing
             return
         self.pool.way(connection.endpoint).note_response(connection, copy)
-        self.traffic.backoff.note_response(connection.endpoint)
-        if self.home in self.traffic.backoff.silent:
+        backoff = self.traffic.backoff
+        backoff.note_response(connection.endpoint)
+        if self.home in backoff.silent:
             self.home = connection.endpoint
 
     def _connect(self, call: Call, endpoint: Endpoint, deadline: float) -> Connection:

@@ -51,9 +51,13 @@ class Pool:
         """Return a connection for a try. If its handshake outlasts the try, on_late gets it."""
         _fork.halt_if_inherited()
         tls = self._certificates.context() if self._certificates and endpoint.tls else None
+        left = _clock.time_until(deadline)
+        # Most tries end here, which the benchmark's row python-put needs.
+        if not call.copy and (idle := self.way(endpoint).take(call, tls, call.group())):
+            return idle
         open_new = partial(self._open, _Demand(call, endpoint, tls, deadline, on_late))
         # Without a free file, another node would be no better. But leave time for the response.
-        last_look = deadline - _clock.time_until(deadline) / 2
+        last_look = deadline - left / 2
         pause = _files.POLL * (4 if call.lane is Lane.WAIT else 1)
         while True:
             try:

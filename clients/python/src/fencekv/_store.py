@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from ._transport import Endpoint
 
 
@@ -22,11 +24,11 @@ class OwnStore:
         self.confirmed.discard(endpoint)
         self._missing.setdefault(endpoint, "")
 
-    def accepts(self, endpoint: Endpoint, named: str, listed: list[Endpoint]) -> bool:
+    def accepts(self, endpoint: Endpoint, named: str, listed: Callable[[], list[Endpoint]]) -> bool:
         """Report whether a node that has named a store may serve the client."""
         if self.id and named and named != self.id:
             self._missing[endpoint] = named
-            if not self._is_replaced_by(named, listed):
+            if not self._is_replaced_by(named, listed()):
                 return False
             self.move_to(named)
         if named == self.id:

@@ -11,14 +11,14 @@ import ssl
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
-from typing import Any, Literal, NamedTuple, Optional, TypeVar, Union, cast
+from typing import Any, Literal, NamedTuple, Optional, Union, cast
 from urllib.parse import urlsplit
 
 from . import _cancel, _clock, _fork
 from ._files import Lane
-
-_T = TypeVar("_T")
+from ._response import Response
 
 File = Optional[Union[str, "os.PathLike[str]"]]
 # Calls that share connections. A new connection is one whose handshake has outlasted its call.
@@ -27,6 +27,7 @@ Group = Union[Lane, Literal["patient", "new"]]
 NETWORK_ERRORS = (OSError, http.client.HTTPException)
 HANDSHAKE_POLL = 0.05
 
+_WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 _CONNECT_TIMEOUT = 3
 _IDLE_TIMEOUT = 60  # below the node's, so that a write doesn't meet a connection as it closes
 _REREAD_AFTER = 1  # seconds between two looks at the files for TLS
@@ -66,17 +67,37 @@ class _TimedSocket(io.RawIOBase):
 
     The timeout of a socket starts again with each packet, so an answer that trickles in would
     never time out. Here all reads and writes share one deadline.
+
+    It makes few system calls, because each also hands the interpreter to another thread. The
+    benchmark's rows python-read and python-put show that.
     """
 
     def __init__(self, sock: socket.socket) -> None:
         self._sock = sock
         self.deadline = 0.0
         self.extensions: Iterator[float] = iter(())  # later deadlines for a read that times out
+        self._unsent = b""
+        self._blocks = True
+
+    def is_quiet(self) -> bool:
+        """Report whether the node has neither hung up nor sent anything."""
+        self._sock.setblocking(False)
+        self._blocks = False
+        try:
+            self._sock.recv(1)
+        except OSError as error:
+            return isinstance(error, _WOULD_BLOCK)
+        return False
 
     def sendall(self, data: bytes) -> None:
-        rest = memoryview(data)
+        """Keep data for flush_request, so that a head and its body share a packet."""
+        self._unsent += data
+
+    def flush_request(self) -> None:
+        rest = memoryview(self._unsent)
+        self._unsent = b""
         while rest:
-            rest = rest[_finish(self._sock, self.deadline, self._sock.send, rest) :]
+            rest = rest[self._finish(partial(self._send, rest)) :]
 
     def makefile(self, mode: str) -> io.BufferedReader:
         return io.BufferedReader(self)
@@ -87,7 +108,7 @@ class _TimedSocket(io.RawIOBase):
     def readinto(self, buffer: Any) -> int:
         while True:
             try:
-                return _finish(self._sock, self.deadline, self._sock.recv_into, buffer)
+                return self._finish(partial(self._receive, buffer))
             except socket.timeout as error:
                 if error.errno or (later := next(self.extensions, None)) is None:
                     raise
@@ -95,6 +116,28 @@ class _TimedSocket(io.RawIOBase):
 
     def close(self) -> None:
         """Do nothing. Each answer closes its file, but the socket belongs to the Connection."""
+
+    def _finish(self, attempt: Callable[[float], int]) -> int:
+        """Repeat an attempt until it succeeds, the deadline passes or the call is cancelled."""
+        return _cancel.run_breaking(self._sock, lambda: _clock.wait(self.deadline, attempt))
+
+    def _send(self, data: memoryview, seconds: float) -> int:
+        if not self._blocks:  # most requests fit into the system's buffer, and need no timeout
+            try:
+                if sent := self._sock.send(data):
+                    return sent
+            except _WOULD_BLOCK:
+                pass
+        self._block_for(seconds)
+        return self._sock.send(data)
+
+    def _receive(self, buffer: Any, seconds: float) -> int:
+        self._block_for(seconds)
+        return self._sock.recv_into(buffer)
+
+    def _block_for(self, seconds: float) -> None:
+        self._blocks = True
+        self._sock.settimeout(seconds)
 
 
 class Connection:
@@ -119,6 +162,7 @@ class Connection:
         self._timed = _TimedSocket(sock)
         self._http = http.client.HTTPConnection(endpoint.host, endpoint.port)
         self._http.sock = cast(socket.socket, self._timed)
+        self._http.response_class = Response
 
     def set_deadline(self, deadline: float, extensions: Iterable[float] = ()) -> None:
         self._timed.deadline = deadline
@@ -131,6 +175,7 @@ class Connection:
         # A node can refuse a large body and hang up before all of it is sent. Read its answer.
         with suppress(ConnectionError, ssl.SSLError):
             self._http.request(method, target, body, headers)
+            self._timed.flush_request()
         return self.receive()
 
     def receive(self) -> http.client.HTTPResponse:
@@ -141,14 +186,7 @@ class Connection:
             return False
         if self._http.sock is None or self._tls is not tls:
             return False
-        self._sock.setblocking(False)
-        try:
-            self._sock.recv(1)  # succeeds if the node has hung up
-        except (BlockingIOError, ssl.SSLWantReadError):
-            return time.monotonic() - self._used < _IDLE_TIMEOUT
-        except OSError:
-            pass
-        return False
+        return self._timed.is_quiet() and time.monotonic() - self._used < _IDLE_TIMEOUT
 
     def interrupt(self) -> None:
         """Break the connection, and so wake the thread that uses it."""
@@ -227,14 +265,3 @@ def dial(sock: socket.socket, target: Any, timeout: float) -> None:
     for name, value in probes.items():
         with suppress(AttributeError, OSError):  # no system has all of them
             sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
-
-
-def _finish(sock: socket.socket, deadline: float, method: Callable[..., _T], *args: object) -> _T:
-    """Call a blocking method of sock, unless the deadline passes or the call is cancelled."""
-
-    def attempt(seconds: float) -> _T:
-        sock.settimeout(seconds)
-        return method(*args)
-
-    with _cancel.breaking(sock):
-        return _clock.wait(deadline, attempt)

@@ -91,13 +91,26 @@ class Way:
         while True:
             state = self._state_of_group(call.group())
             if state is State.WORKING:
-                if connection := self._take(call, tls, call.group(), "new"):
+                if connection := self.take(call, tls, call.group(), "new"):
                     return connection
             elif state is State.OPENING and call.kind.awaits_handshake:
                 _note_contact(call.copy)
                 _cancel.sleep(min(_clock.time_until(last_wait), HANDSHAKE_POLL))
             else:
                 return self._open_or_borrow(call, tls, open_new)
+
+    def take(self, call: Call, tls: ssl.SSLContext | None, *groups: Group) -> Connection | None:
+        """Return an idle connection from the first of the groups that has one."""
+        for group in groups:
+            try:
+                while not (connection := self._idle[group].pop()).is_reusable(tls):
+                    connection.close()
+            except LookupError:
+                continue
+            connection.group = call.group()
+            _note_contact(call.copy)
+            return connection
+        return None
 
     def put_back(self, connection: Connection) -> None:
         connection.set_deadline(0)
@@ -214,19 +227,9 @@ class Way:
         try:
             return open_new(partial(_note_contact, call.copy))
         except LOOKUP_ERRORS:
-            if call.kind is Kind.URGENT and (connection := self._take(call, tls, *Lane)):
+            if call.kind is Kind.URGENT and (connection := self.take(call, tls, *Lane)):
                 return connection
             raise
-
-    def _take(self, call: Call, tls: ssl.SSLContext | None, *groups: Group) -> Connection | None:
-        for group in groups:
-            with suppress(LookupError):
-                while not (connection := self._idle[group].pop()).is_reusable(tls):
-                    connection.close()
-                connection.group = call.group()
-                _note_contact(call.copy)
-                return connection
-        return None
 
     def _close_idle_since(self, moment: float, *groups: Group) -> None:
         for group in groups:

@@ -1,0 +1,63 @@
+"""Reads the head of a simple response, and leaves all others to http.client.
+
+Its parser is made for email, and takes over a third of a call in the benchmark's row python-read.
+"""
+
+from __future__ import annotations
+
+import re
+from http.client import HTTPMessage, HTTPResponse
+from typing import Any
+
+# A final status, and lines of plain ASCII, all well within the limits of http.client.
+_SIMPLE_HEAD = re.compile(
+    rb"HTTP/1\.1 ([2-5][0-9][0-9]) ([ -~]{0,100})\r\n"
+    rb"((?:[-0-9A-Za-z]{1,100}: [!-~][ -~]{0,1000}\r\n){1,50})\r\n"
+)
+_WITHOUT_BODY = (204, 304)  # whatever Content-Length says
+
+
+class Headers(HTTPMessage):
+    """Headers with an index by name. They are only for reading."""
+
+    def __init__(self, lines: list[str]) -> None:
+        super().__init__()
+        self._first: dict[str, str] = {}
+        for line in lines:
+            name, _, value = line.partition(": ")
+            self.set_raw(name, value)
+            self._first.setdefault(name.lower(), value)
+
+    def get(self, name: str, failobj: Any = None) -> Any:
+        return self._first.get(name.lower(), failobj)
+
+    def __contains__(self, name: str) -> bool:
+        return name.lower() in self._first
+
+
+class Response(HTTPResponse):
+    """The response to any method but HEAD."""
+
+    def begin(self) -> None:
+        if self.debuglevel or not self._begin_simple():
+            super().begin()
+
+    def _begin_simple(self) -> bool:
+        """Read a head that has arrived whole and gives a length. Otherwise consume nothing."""
+        head = _SIMPLE_HEAD.match(self.fp.peek())
+        if not head:
+            return False
+        status = int(head[1])
+        headers = Headers(head[3].decode().splitlines())
+        length = headers.get("Content-Length", "")
+        if status in _WITHOUT_BODY or not length.isdecimal() or "Transfer-Encoding" in headers:
+            return False
+        self.fp.read(head.end())
+        self.version = 11
+        self.code = self.status = status
+        self.reason = head[2].decode().strip()
+        self.headers = self.msg = headers
+        self.length = int(length)
+        self.chunked = False
+        self.will_close = "close" in headers.get("Connection", "").lower()
+        return True
