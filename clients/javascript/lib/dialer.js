@@ -1,7 +1,7 @@
 // Opens the connections of node:http, so that a handshake outlives a request that gives up.
 
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
-import { onAbort, startTimer, until } from "./time.js";
+import { startTimer, until } from "./time.js";
 import { LINGER_MS } from "./traffic.js";
 
 const MAX_LEFT = 8; // handshakes and unused connections that nobody waits for, of one endpoint
@@ -40,7 +40,7 @@ export class Dialer {
     dial.waiter = waiter;
     dial.socket.ref();
     if (dial.ready) this.#deliver(dial);
-    else onAbort(exchange.signal, () => this.#giveUp(waiter));
+    else exchange.onEnd(() => this.#giveUp(waiter));
   }
 
   // Frees the files of all that nobody waits for.

@@ -6,9 +6,10 @@ import { encode, present } from "./encoding.js";
 import { invalid } from "./errors.js";
 import { sendBlocking } from "./exit.js";
 import { FILE_POLL_MS, Files, FileWaiters, noFileError } from "./files.js";
+import { IncomingResponse } from "./incoming.js";
 import { verifiesPeer } from "./lookups.js";
 import { Bun, Deno, process, RESENDS_SILENTLY } from "./runtime.js";
-import { onAbort, sleep, Stopwatch } from "./time.js";
+import { sleep, Stopwatch } from "./time.js";
 
 const FILE_POLLS = 8; // in one attempt
 
@@ -34,11 +35,11 @@ export class DirectHttp {
     this.#files = present(files);
   }
 
-  // Returns a function like fetch, unless only fetch itself will do.
+  // Returns a function that sends to a URL object, unless only fetch itself will do.
   fetchFor({ url, address }, lane, exchange) {
     const needed = address || (this.#files.length > 0 && url.startsWith("https:"));
     if (!needed && needsFetch()) return undefined;
-    return (href, init) => this.#send(new URL(href), address, lane, exchange, init);
+    return (target, init) => this.#send(target, address, lane, exchange, init);
   }
 
   // See sendBlocking. It leaves out the endpoints that only fetch may reach.
@@ -49,7 +50,7 @@ export class DirectHttp {
     if (attempts.length > 0) sendBlocking(runtime.threads, attempts);
   }
 
-  async #send(url, address, lane, exchange, { method, headers, body, signal }) {
+  async #send(url, address, lane, exchange, { method, headers, body }) {
     exchange.unsent = true;
     exchange.reached = false;
     if (!runtime) await loadRuntime();
@@ -57,38 +58,34 @@ export class DirectHttp {
     const resolving = this.#lookups && { lookup: this.#lookups.optionFor(url, address), address };
     // Without last good addresses, only this lets one of a name's addresses outlast a DNS failure.
     const fixed = verifiesPeer(url.protocol) ? undefined : address;
-    const options = { ...this.#optionsFor(url, fixed, { method, headers }), ...resolving };
+    const options = Object.assign(this.#optionsFor(url, fixed, { method, headers }), resolving);
     const agents = (this.#agents[url.protocol] ??= newAgents(http, this.#dialer));
     const choose = () => this.#choose(agents, lane, options, exchange.traffic?.patient);
     let agent;
     // Without a free file, another node would be no better.
-    for (let polls = 0; !signal.aborted && !(agent = choose()); ) {
+    for (let polls = 0; !exchange.ended && !(agent = choose()); ) {
       if (lane === "wait") this.waiters.canConnect = choose;
       if (polls++ === FILE_POLLS) throw noFileError();
-      await sleep(FILE_POLL_MS, signal);
+      await sleep(FILE_POLL_MS, exchange.signal);
     }
-    signal.throwIfAborted();
+    exchange.throwIfEnded();
     exchange.unsent = false;
     exchange.reached = true;
     const response = await new Promise((resolve, reject) => {
-      const begin = (agent) => http.request({ ...options, agent, exchange }, resolve);
+      const begin = (agent) => http.request({ agent, exchange, ...options }, resolve);
       const request = this.#skipsIdle(agent, options, lane, exchange)
         ? withoutIdle(agents[lane], options, begin)
         : begin(agent);
       request.on("error", reject);
-      onAbort(signal, () => request.res?.complete || request.destroy());
-      request.end(body === undefined ? undefined : encode(body));
+      exchange.onEnd(() => request.res?.complete || request.destroy());
+      request.end(typeof body === "string" ? encode(body) : body);
     });
     if (response.socket) this.#heardAt.set(response.socket, performance.now());
     runtime.files.keepSpares();
     // After a pause, Node.js sees the response before it has noted the end of its own write. Until
     // then it keeps the connection, and the next renewal would lose steps to a new handshake.
     if (!response.req?.writableFinished) await new Promise((go) => runtime.timers.setImmediate(go));
-    const chunks = response[Symbol.asyncIterator]();
-    const reader = { read: () => chunks.next(), cancel: async () => response.destroy() };
-    const { statusCode: status } = response;
-    const head = { status, ok: status >= 200 && status < 300 };
-    return { ...head, headers: new Headers(response.headers), body: { getReader: () => reader } };
+    return new IncomingResponse(response);
   }
 
   /**

@@ -7,9 +7,13 @@ const MAX_ANSWER = 64 * 2 ** 20; // bytes. No answer or event of a node is that 
 // One request and its answer. It does not rely on fetch to obey its signal, because the fetch of
 // Node.js 18 can lose the signal in a garbage collection.
 export class Exchange {
-  #controller = new AbortController();
+  /** @type {AbortController | undefined} */
+  #controller;
+  /** @type {Set<() => unknown>} */
+  #endListeners = new Set();
   #unlisten;
   #reader;
+  ended = false; // it has timed out, or was aborted or closed
   unsent = false; // the request still waits for a login or a file
   connecting = false; // it still waits for a dial or a handshake
   reached = false; // it has a TCP connection, as far as anybody can tell
@@ -21,19 +25,41 @@ export class Exchange {
   /** @type {((heardUntil: number) => void) | undefined} is set if it has skipped any */
   closeIdle;
   onNodeResponse = () => {};
-  signal = this.#controller.signal;
 
   constructor(callerSignal) {
-    this.#unlisten = onAbort(callerSignal, () => this.#controller.abort());
+    this.#unlisten = onAbort(callerSignal, () => this.#end());
+  }
+
+  // Aborts at the end. Prefer onEnd, because a signal costs much in the benchmark's rows.
+  get signal() {
+    if (!this.#controller) {
+      this.#controller = new AbortController();
+      this.onEnd(() => this.#controller?.abort());
+    }
+    return this.#controller.signal;
+  }
+
+  /**
+   * Calls `listener` at the end, or now if that is past. Returns a function that stops listening.
+   * @param {() => unknown} listener
+   */
+  onEnd(listener) {
+    if (this.ended) listener();
+    else this.#endListeners.add(listener);
+    return () => this.#endListeners.delete(listener);
+  }
+
+  throwIfEnded() {
+    if (this.ended) this.signal.throwIfAborted();
   }
 
   // Waits for a promise, unless the time runs out or the caller aborts. Pauses of the program
   // also postpone the deadline of the call.
   limit(ms, promise, deadline) {
-    const cancel = new Deadline(ms, deadline).onExpiry(() => this.#controller.abort());
+    const cancel = new Deadline(ms, deadline).onExpiry(() => this.#end());
     let unlisten;
     return new Promise((resolve, reject) => {
-      unlisten = onAbort(this.signal, () => reject(new Error("timed out")));
+      unlisten = this.onEnd(() => reject(new Error("timed out")));
       promise.then(resolve, reject);
     }).finally(() => {
       cancel();
@@ -44,7 +70,7 @@ export class Exchange {
   // Takes over the body, and closes it even if the response comes after the end of the exchange.
   adopt(response) {
     this.#reader = response.body?.getReader();
-    onAbort(this.signal, () => this.#reader?.cancel().catch(() => {}));
+    this.onEnd(() => this.#reader?.cancel().catch(() => {}));
   }
 
   async *chunks() {
@@ -68,7 +94,13 @@ export class Exchange {
 
   close() {
     this.#unlisten();
-    this.#controller.abort();
+    this.#end();
+  }
+
+  #end() {
+    if (this.ended) return;
+    this.ended = true;
+    for (const listener of this.#endListeners) listener();
   }
 }
 

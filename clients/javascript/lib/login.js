@@ -40,7 +40,7 @@ export class Login {
     if (!(ageMs < session?.lastsMs)) {
       exchange.unsent = true;
       const secret = await logIn();
-      exchange.signal.throwIfAborted();
+      exchange.throwIfEnded();
       exchange.unsent = false;
       return secret;
     }

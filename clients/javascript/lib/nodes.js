@@ -299,9 +299,9 @@ export class Nodes {
   async #identify(endpoint, limitMs, signal) {
     const exchange = new Exchange(signal);
     const ask = async () => {
-      const send = this.#fetch ?? this.#direct.fetchFor(endpoint, "call", exchange) ?? fetch;
-      const init = { method: "GET", headers: {}, signal: exchange.signal, redirect: "manual" };
-      const response = await send(`${endpoint.url}/v1/status`, init);
+      const send = this.#senderFor(endpoint, "call", exchange);
+      const url = new URL(`${endpoint.url}/v1/status`);
+      const response = await send(url, { method: "GET", headers: {} });
       exchange.adopt(response);
       await exchange.bytes();
       return response.ok ? response.headers : undefined;
@@ -326,7 +326,7 @@ export class Nodes {
       tracked.failed(error);
       throw error;
     } finally {
-      tracked.end(wait.signal.aborted && answer);
+      tracked.end(wait.ended && answer);
       wait.close();
     }
   }
@@ -338,19 +338,18 @@ export class Nodes {
       ? await this.#login.secret(endpoint, exchange)
       : this.#secret ?? (await this.#refreshSecret()));
     const url = new URL(endpoint.url + path);
-    url.search = String(new URLSearchParams(present(query)));
+    const parameters = present(query);
+    if (parameters.length > 0 || url.search) url.search = String(new URLSearchParams(parameters));
     for (const [name, values] of Object.entries(request.lists ?? {})) {
       for (const value of values) url.searchParams.append(name, value);
     }
-    const send = this.#fetch ?? this.#direct.fetchFor(endpoint, lane, exchange) ?? fetch;
+    const send = this.#senderFor(endpoint, lane, exchange);
     const sent = new Stopwatch();
     exchange.reached = true;
-    const response = await send(url.href, {
+    const response = await send(url, {
       method,
       headers: headersOf(request, secret),
       body: typeof body === "function" ? body() : body,
-      signal: exchange.signal,
-      redirect: "manual",
     });
     exchange.adopt(response);
     if (!response.headers.has("Fencekv-Node")) throw strangerError(endpoint.url, response);
@@ -381,6 +380,14 @@ export class Nodes {
     // A proxy may have sent a first copy with a valid secret, so the doubt must reach the caller.
     if ((await this.#refreshSecret().catch(() => secret)) === secret) throw error;
     throw replacedError();
+  }
+
+  /** @returns {(url: URL, init: object) => Promise<any>} */
+  #senderFor(endpoint, lane, exchange) {
+    const direct = !this.#fetch && this.#direct.fetchFor(endpoint, lane, exchange);
+    if (direct) return direct;
+    const send = this.#fetch ?? fetch;
+    return (url, init) => send(url.href, { ...init, signal: exchange.signal, redirect: "manual" });
   }
 
   async #refreshSecret() {

@@ -146,7 +146,7 @@ export class Pacer {
       },
       end: async (/** @type {Promise<unknown> | false} */ lateAnswer) => {
         const isSent = !exchange.unsent && !exchange.connecting;
-        const mayLinger = isSent && !exchange.signal.aborted && until(lingerEnd) > 0;
+        const mayLinger = isSent && !exchange.ended && until(lingerEnd) > 0;
         if (lateAnswer && mayLinger && this.#lingering < MAX_LINGERING) {
           this.#lingering++;
           await exchange.limit(until(lingerEnd), lateAnswer).catch(() => {});

@@ -10,7 +10,7 @@
 // A request that somebody still waits for is never retired. It has its own timeout.
 
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
-import { onAbort, until } from "./time.js";
+import { until } from "./time.js";
 import { LOSSY_MS, QUICK_COPY_MS, QUICK_MS, TOKEN_MS } from "./traffic.js";
 
 /**
@@ -100,7 +100,7 @@ export class Replacements {
       suspectUntil = this.#claimReplacement(own, heardAt);
       return heardAt <= suspectUntil;
     };
-    onAbort(exchange.signal, () => {
+    exchange.onEnd(() => {
       const wasOwing = this.#owing.delete(own);
       if (!wasOwing || isQuick() || ticket.retired || isCanceled()) return;
       this.#lostSince = Math.max(this.#lostSince, own.began);
