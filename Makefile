@@ -13,7 +13,7 @@ export GOFLAGS := -trimpath -ldflags=-w $(filter-out -trimpath -ldflags=-w,$(she
 # Compilers and analysers are quicker if they collect less often.
 QUICK_GO = GOGC=400 $(GO)
 
-.PHONY: build jar demo cluster test test-long test-all check suite campaign chaos bench bench-peers release image clean help
+.PHONY: build jar demo cluster test test-long test-all check suite campaign chaos bench bench-peers bench-clients release image clean help
 
 build: ## the binary, static, in bin/
 	$(QUICK_GO) build -o $(BIN) ./cmd/fencekv
@@ -114,6 +114,12 @@ bench: $(if $(NAME),build) $(if $(filter fleet,$(NAME)),bin/etcd bin/fencekv-fle
 
 bench-peers: build bin/etcd bin/nats-server bin/fencekv-fleet ## fencekv against etcd and NATS between zones, between regions and on loopback; writes to bin/bench/
 	$(call measure,peers)
+
+bench-clients: jar ## etcd's clients for the JavaScript and Java rows of bench-peers; needs npm and Maven
+	npm install --prefix bin/bench-clients --no-audit --no-fund --ignore-scripts etcd3@1.1.2
+	mvn --batch-mode --quiet --file test/bench/jetcd.xml -DoutputDirectory='$(CURDIR)/bin/bench-clients/jars' \
+		org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
+	javac -cp '$(JAR):bin/bench-clients/jars/*' -d bin/bench-clients test/bench/JavaLoad.java
 
 measure = cd test/bench && $(GO) build -o ../../bin/fencekv-bench . && ../../bin/fencekv-bench $(1) -reports ../../bin/bench \
 	$(if $(DURATION),-duration $(DURATION)) $(BENCHFLAGS)

@@ -18,7 +18,7 @@ import (
 // the default of 2 GiB would end a run.
 type etcd struct {
 	trio
-	python    string // binary
+	options   *options
 	endpoints []string
 	config    clientv3.Config               // without Endpoints
 	clients   map[string][]*clientv3.Client // by endpoint; all runs share them
@@ -35,7 +35,7 @@ func newEtcd(o *options) (*etcd, error) {
 		return nil, err
 	}
 	return &etcd{
-		trio: trio{label: "etcd", dir: dir, members: members}, endpoints: endpoints, python: o.python,
+		trio: trio{label: "etcd", dir: dir, members: members}, endpoints: endpoints, options: o,
 		config: clientv3.Config{DialTimeout: 10 * time.Second, Logger: zap.NewNop()}, clients: map[string][]*clientv3.Client{},
 	}, nil
 }

@@ -28,8 +28,8 @@ func (s *etcd) run(ctx context.Context, w work) (result, error) {
 	if err != nil {
 		return result{}, err
 	}
-	if w.python {
-		return runPython(ctx, s.python, "etcd", clients[0].Endpoints()[0], w)
+	if w.language != nil {
+		return w.language.run(ctx, s.options, "etcd", clients[0].Endpoints()[0], w)
 	}
 	l := &etcdLoad{clients: clients, work: w, id: strconv.FormatInt(time.Now().UnixNano(), 36)}
 	operate := l.fencedWrite

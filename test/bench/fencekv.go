@@ -27,7 +27,7 @@ import (
 type fencekv struct {
 	trio
 	binary   string
-	python   string        // binary
+	options  *options
 	http     []string      // base URLs
 	profiles []string      // addresses of --pprof
 	config   client.Config // for Go clients in this process
@@ -49,7 +49,7 @@ func newFencekv(o *options, extra ...string) (*fencekv, error) {
 		return nil, err
 	}
 	s := &fencekv{
-		trio: trio{label: "fencekv", dir: dir}, binary: o.fencekv, python: o.python, http: cluster.Endpoints(),
+		trio: trio{label: "fencekv", dir: dir}, binary: o.fencekv, options: o, http: cluster.Endpoints(),
 		client: &http.Client{Timeout: 10 * time.Second},
 	}
 	s.config.Endpoints = s.http
@@ -135,12 +135,12 @@ func (s *fencekv) run(ctx context.Context, w work) (result, error) {
 		return s.runWrites(ctx, w)
 	case w.rate > 0:
 		return s.runFixed(ctx, w)
-	case w.python:
+	case w.language != nil:
 		leader, err := s.leaderURL(ctx)
 		if err != nil {
 			return result{}, err
 		}
-		return runPython(ctx, s.python, "fencekv", leader, w)
+		return w.language.run(ctx, s.options, "fencekv", leader, w)
 	case w.http:
 		return s.runPlain(ctx, w)
 	case w.wrk:

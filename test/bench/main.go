@@ -99,7 +99,7 @@ func run(ctx context.Context, args []string) error {
 	f := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	f.StringVar(&o.fencekv, "fencekv", "../../bin/fencekv", "`binary` under measurement")
 	f.StringVar(&o.before, "before", "", "another fencekv `binary` for peers to compare with")
-	f.StringVar(&o.python, "python", "/usr/bin/python3", "`binary` that can import etcd3, for the row python")
+	f.StringVar(&o.python, "python", "/usr/bin/python3", "`binary` that can import etcd3, for the rows of Python")
 	f.StringVar(&o.etcd, "etcd", "../../bin/etcd", "`binary` to compare with")
 	f.StringVar(&o.nats, "nats", "../../bin/nats-server", "`binary` to compare with")
 	f.StringVar(&o.profiles, "profiles", "", "`directory` for a CPU profile of fencekv's leader in each run of peers and protection,\nand for profiles of all nodes in each phase of a fleet")

@@ -86,9 +86,9 @@ func (p *peersRun) run(ctx context.Context) (err error) {
 }
 
 // protects reports whether both stores have TLS and credentials in a row. Clusters on a network always do.
-// The programs for wrk and Python have no credentials.
+// The programs for wrk and other languages have no credentials.
 func (p *peersRun) protects(r *row) bool {
-	return r.protected || p.setting != loopback && !p.open && !r.work.wrk && !r.work.python
+	return r.protected || p.setting != loopback && !p.open && !r.work.wrk && r.work.language == nil
 }
 
 // labelOf names a row, and how its cluster differs from a protected one with default settings.

@@ -126,6 +126,10 @@ func (c *comparison) verdicts(in setting) string {
 	case c.etcd != nil:
 		all = append(all, verdict(fmt.Sprint("≥ ", target), c.ours.ratioTo(c.etcd, perSecond) >= target))
 	}
+	if most := c.row.maxClientCPU; most > 0 && c.etcd != nil {
+		share := c.ours.ratioTo(c.etcd, clientMicros)
+		all = append(all, verdict(fmt.Sprintf("client CPU ≤ %g of etcd's, is %.2f", most, share), share <= most))
+	}
 	if most := c.row.maxP99[in][c.ours.work.clients]; most > 0 {
 		all = append(all, verdict(fmt.Sprintf("p99 ≤ %g ms", most), c.ours.median(p99) <= most))
 	} else if c.etcd != nil {

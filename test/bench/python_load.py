@@ -1,4 +1,4 @@
-"""Measure the Python client of fencekv or etcd in a closed loop. A failed call ends the run."""
+"""Measure the Python client of fencekv or etcd in a closed loop. See languages.go."""
 
 import importlib
 import json
@@ -9,7 +9,7 @@ import uuid
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from typing import NamedTuple
+from typing import NamedTuple, get_type_hints
 from urllib.parse import urlsplit
 
 import fencekv
@@ -20,7 +20,7 @@ Operation = Callable[[str], object]
 class Plan(NamedTuple):
     store: str
     leader: str
-    writes: bool
+    kind: str
     callers: int
     prefix: str
     keys: int
@@ -32,11 +32,13 @@ class Plan(NamedTuple):
 @contextmanager
 def on_fencekv(plan: Plan) -> Iterator[Operation]:
     kv = fencekv.Client(plan.leader)
-    if not plan.writes:
+    if plan.kind == "fenced write":
+        with kv.lock(plan.prefix, ttl=60) as lease:
+            yield lambda key: lease.put(key, random.randbytes(plan.size))
+    elif plan.kind == "plain put":
+        yield lambda key: kv.put(key, random.randbytes(plan.size))
+    else:
         yield kv.get
-        return
-    with kv.lock(plan.prefix, ttl=60) as lease:
-        yield lambda key: lease.put(key, random.randbytes(plan.size))
 
 
 @contextmanager
@@ -56,47 +58,46 @@ def on_etcd(plan: Plan) -> Iterator[Operation]:
         if not applied:
             raise RuntimeError(f"the write of {key} was refused")
 
+    def put(key: str) -> None:
+        kv.put(key, random.randbytes(plan.size))
+
     def read(key: str) -> None:
         if kv.get(key)[0] is None:
             raise KeyError(key)
 
     with kv:
         kv.put(fence, token)
-        yield write if plan.writes else read
+        yield {"fenced write": write, "plain put": put, "linearizable read": read}[plan.kind]
 
 
-def measure(plan: Plan, operate: Operation) -> dict[str, float]:
-    """Return the fields of a result in store.go."""
+def measure(plan: Plan, operate: Operation) -> dict[str, object]:
+    """Run each caller in a thread, and return a loadOutput."""
     start = time.monotonic() + plan.warmup
     end = start + plan.seconds
-    calls: list[tuple[float, float]] = []
+    millis: list[float] = []
 
     def run_caller(_: int) -> None:
         while (sent := time.monotonic()) < end:
             operate(f"{plan.prefix}{random.randrange(plan.keys)}")
-            calls.append((sent, time.monotonic()))
+            millis.append((time.monotonic() - sent) * 1000)
 
-    cpu = time.process_time()
+    def sample_at(moment: float) -> tuple[int, float]:
+        time.sleep(max(moment - time.monotonic(), 0))
+        return len(millis), time.process_time()
+
     with ThreadPoolExecutor(plan.callers) as pool:
-        list(pool.map(run_caller, range(plan.callers)))
-    cpu = time.process_time() - cpu
-    millis = sorted((done - sent) * 1000 for sent, done in calls if start <= done < end)
-    if not millis:
-        return {"Sent": len(calls)}
-    return {
-        "Operations": len(millis),
-        "Sent": len(calls),
-        "Seconds": plan.seconds,
-        "PerSecond": len(millis) / plan.seconds,
-        "P50": millis[len(millis) // 2],
-        "P99": millis[len(millis) * 99 // 100],
-        "Max": millis[-1],
-        "ClientCPU": cpu * len(millis) / len(calls),
-    }
+        callers = pool.map(run_caller, range(plan.callers))
+        first, cpu_before = sample_at(start)
+        last, cpu_after = sample_at(end)
+        list(callers)  # raises the error of a failed call
+    return {"Sent": len(millis), "CPU": cpu_after - cpu_before, "Millis": millis[first:last]}
 
 
 def main() -> None:
-    plan = Plan(**json.loads(sys.argv[1]))
+    if len(sys.argv) == 1:
+        importlib.import_module("etcd3")
+        return
+    plan = Plan(*(parse(arg) for parse, arg in zip(get_type_hints(Plan).values(), sys.argv[1:])))
     with {"fencekv": on_fencekv, "etcd": on_etcd}[plan.store](plan) as operate:
         print(json.dumps(measure(plan, operate)))
 

@@ -27,6 +27,8 @@ type row struct {
 
 	targets targets
 	maxP99  targets // milliseconds
+
+	maxClientCPU float64 // for a call, as a ratio to etcd's; 0 for no target
 }
 
 // targets has the settings in which a row runs by default, and its numbers of callers there. Each has
@@ -88,13 +90,19 @@ var rows = []*row{
 		targets: targets{regions: {16: 1.05}, loopback: {16: 0}},
 	},
 	{
-		name: "python", label: "fenced write, Python", work: work{kind: fencedWrite, route: route{python: true}},
+		name: "python", label: "fenced write, Python", work: work{kind: fencedWrite, route: route{language: python}},
 		targets: targets{loopback: {1: 0, 16: 0}},
 	},
 	{
-		name: "python", label: "linearizable read, Python", work: work{kind: linearizable, route: route{python: true}},
+		name: "python", label: "linearizable read, Python", work: work{kind: linearizable, route: route{language: python}},
 		targets: targets{loopback: {1: 0}},
 	},
+	clientRow("python-read", python, linearizable, 1),
+	clientRow("python-put", python, plainPut, 1.2),
+	clientRow("javascript-read", javaScript, linearizable, 1.15),
+	clientRow("javascript-put", javaScript, plainPut, 1.5),
+	clientRow("java-read", java, linearizable, 0),
+	clientRow("java-put", java, plainPut, 0),
 	{name: "tls", label: "fenced write, TLS and credentials", work: work{kind: fencedWrite}, targets: targets{loopback: {64: 0}}, protected: true},
 	{
 		name: "fixed-write", label: fencedWrite, work: work{kind: fencedWrite}, fixed: true,
@@ -107,6 +115,15 @@ var rows = []*row{
 }
 
 func treeWork(via treeCall) work { return work{kind: treeRead, prefix: "tree", keys: 10_000, via: via} }
+
+// clientRow compares what a call costs in the two stores' clients for a language.
+func clientRow(name string, l *language, kind string, maxCPU float64) *row {
+	w := work{kind: kind, route: route{language: l}}
+	if kind == plainPut {
+		w.prefix = "unfenced" // the keys of the other rows need a token
+	}
+	return &row{name: name, label: kind + ", " + l.name, work: w, targets: targets{loopback: {16: 0}}, maxClientCPU: maxCPU}
+}
 
 // rowNames returns the values of -rows.
 func rowNames() []string {
@@ -133,10 +150,8 @@ func (r *row) checkTools(ctx context.Context, o *options) error {
 		_, err := exec.LookPath("wrk")
 		return err
 	}
-	if r.work.python && slices.Contains(o.peers, "etcd") {
-		if err := pythonCommand(ctx, o.python, "import etcd3").Run(); err != nil {
-			return fmt.Errorf("%s can't import etcd3 (Debian's python3-etcd3): %w", o.python, err)
-		}
+	if r.work.language != nil {
+		return r.work.language.check(ctx, o)
 	}
 	return nil
 }
@@ -150,7 +165,7 @@ func (r *row) workOf(callers int, d time.Duration) work {
 
 // suitsNATS reports whether NATS can do the work. It has no locks, and its reads may be stale.
 func (r *row) suitsNATS() bool {
-	return r.work.kind == fencedWrite && !r.protected && !r.work.python
+	return r.work.kind == fencedWrite && !r.protected && r.work.language == nil
 }
 
 // fill writes each key that the row reads.

@@ -28,7 +28,7 @@ type series struct {
 // chooseRoute tries each route in two short runs, and keeps the fastest.
 func (s *series) chooseRoute(ctx context.Context, in setting) error {
 	trial := s.work
-	if trial.clients < 4 || trial.http || trial.wrk || trial.python || trial.rate > 0 || trial.kind == handover {
+	if trial.clients < 4 || trial.http || trial.wrk || trial.language != nil || trial.rate > 0 || trial.kind == handover {
 		return nil
 	}
 	if in == regions && trial.clients <= 256 { // they only wait for the network

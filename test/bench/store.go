@@ -15,6 +15,7 @@ import (
 // Work that both stores do.
 const (
 	fencedWrite     = "fenced write"
+	plainPut        = "plain put" // only with a language
 	linearizable    = "linearizable read"
 	acquireRelease  = "acquire + release"
 	followersWrites = "fenced write to followers"
@@ -118,13 +119,14 @@ type route struct {
 	http        bool   // a plainLoad, only for fencekv
 	noID        bool   // its writes have no request ID
 	wrk         bool   // plain HTTP from wrk, only for writes to fencekv
-	python      bool   // the store's Python client, only for writes and reads
+
+	language *language // of the store's client, only for writes and reads; nil for Go
 }
 
 // describe shows the number of connections, times the number of nodes if there are several.
 func (r route) describe() string {
-	if r.python {
-		return "Python"
+	if r.language != nil {
+		return r.language.name
 	}
 	if r.wrk {
 		return "wrk"
