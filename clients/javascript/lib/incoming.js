@@ -40,6 +40,7 @@ function readerOf(message) {
     const read = async () => {
       const value = message.read();
       if (value) return { value, done: false };
+      message.resume(); // a paused stream would not notice an end that comes later
       await ended;
       if (!message.readableEnded) throw new Error("the connection was closed");
       return { done: true };

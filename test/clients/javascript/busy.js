@@ -19,6 +19,21 @@ export default {
   "a handshake that nobody waits for lets the program exit": program("exit"),
   "fetch is used only if the program has configured it": program(isNode ? "fetch" : "proxy"),
 
+  async "a response may end later than its last byte"() {
+    const unexported = "./node_modules/fencekv/lib/incoming.js";
+    const { IncomingResponse } = await import(unexported);
+    const { Readable } = await import("node:stream");
+    const headers = { "content-length": "2" };
+    const message = Object.assign(new Readable({ read() {} }), { headers });
+    message.push("ok");
+    const reader = new IncomingResponse(message).body.getReader();
+    assert.equal(String((await reader.read()).value), "ok");
+    const last = reader.read();
+    message.push(null);
+    await until(() => message.readableEnded);
+    assert.equal((await last).done, true);
+  },
+
   async "registrations take turns"({ signal }) {
     const { kv, gate, key } = await setUp();
     const match = "POST /v1/acquire/";
