@@ -19,7 +19,7 @@ import (
 func TestReportLease(t *testing.T) {
 	s := newConfigService(t, startConfigNode(t))
 	var programs []*consumer
-	for _, language := range []string{"Java", "JavaScript", "Python"} {
+	for _, language := range []string{"Go", "Java", "JavaScript", "Python"} {
 		s.program = configPrograms[language]
 		programs = append(programs, s.startWith("good"))
 	}

@@ -26,7 +26,7 @@ func TestGo(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { runCase(t, c, newGoAdapter(t)) })
 		})
 	}
-	for _, c := range slices.Concat(loadCases, lossyCases) {
+	for _, c := range slices.Concat(loadCases, lossyCases, reportCasesWithout(notForGo, notForGoOverHTTP)) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { runLoadCase(t, c, newGoAdapter(t)) })
 		})
@@ -38,7 +38,7 @@ func TestGo(t *testing.T) {
 
 // Links are the Go client's default.
 func TestGoOverLinks(t *testing.T) {
-	for _, c := range slices.Concat(loadCases, lossyCases) {
+	for _, c := range slices.Concat(loadCases, lossyCases, reportCasesWithout(notForGo)) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cluster := newPlayedCluster(c.faults)
