@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"regexp"
 	"strings"
 	"sync"
@@ -101,5 +102,32 @@ func TestWaitersOutlastPausedLeader(t *testing.T) {
 		}
 		c.Leader().Pause(20 * time.Second)
 		waiters.Wait()
+	})
+}
+
+// If this fails, a job's log blames a holder of the lock for a slow lookup of the cluster, or the reverse.
+func TestLogSaysWhatLockWaitsFor(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := bubble.Start(t, 1)
+		for lookup, want := range map[time.Duration]string{0: "waiting for the lock job", 5 * time.Second: "waiting for the cluster"} {
+			dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+				time.Sleep(lookup)
+				return c.Dial(ctx, network, address)
+			}
+			kv, err := client.New(client.Config{Endpoints: c.Endpoints(), Dial: dial})
+			if err != nil {
+				t.Fatal(err)
+			}
+			var log strings.Builder
+			done := (&cli.Caller{Client: kv}).LogLockWait(t.Context(), &log, "job", time.Minute)
+			time.Sleep(20 * time.Second)
+			synctest.Wait()
+			done()
+			kv.Close()
+			if !strings.Contains(log.String(), want) {
+				t.Errorf("with a lookup of %s, the log has %q, want %q", lookup, &log, want)
+			}
+		}
 	})
 }

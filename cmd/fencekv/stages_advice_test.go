@@ -42,10 +42,10 @@ func TestFailedStagesAdviseNoAccept(t *testing.T) {
 
 // If this fails, a rollback looks complete although an instance is dead.
 func TestUndoneStagesNameTheDead(t *testing.T) {
-	for _, value := range []string{"crash", "vanish", "stop"} {
+	for value, advice := range map[string]string{"crash": "Restart", "vanish": "Restart", "stop": "No crash is known"} {
 		t.Run(value, func(t *testing.T) {
 			inCompany(t, func(c *company) {
-				c.launch(inStages, "a: "+value).ends(wire.ExitRollout, "(?s)rolled back: .*1 consumer ended during the rollout: w1[^,]*\nRestart")
+				c.launch(inStages, "a: "+value).ends(wire.ExitRollout, "(?s)rolled back: .*1 consumer ended during the rollout: w1[^,]*\n"+advice)
 			})
 		})
 	}

@@ -97,6 +97,7 @@ func TestTargetAdvisesShorterBake(t *testing.T) {
 		const timeout = "rollout-timeout: 30s"
 		j := c.recycleDuring(20*time.Second, "apply "+c.target("a: new", timeout), "")
 		j.ends(wire.ExitRollout, `app.target.yaml:\n  bake: \d+s\n`)
+		j.ends(wire.ExitRollout, `(?s)keep stopping.*  bake: \d+s\n.*the rollout failed.*No crash is known`)
 		line := regexp.MustCompile(`bake: \d+s`).FindString(j.out.String())
 		c.recycleDuring(20*time.Second, "apply "+c.target("a: new", timeout, line), "").ends(0, "rolled out")
 	})
@@ -112,6 +113,9 @@ func TestSuccessorFinishesLongBake(t *testing.T) {
 		stop()
 		began := time.Now()
 		j.ends(0, "(?s)must stay up for 1m0s.*rolled out")
+		if regexp.MustCompile("warning|keep stopping").MatchString(j.out.String()) {
+			t.Errorf("one deployment of one instance gets a warning:\n%s", &j.out)
+		}
 		if took := time.Since(began); took < time.Minute || took > 70*time.Second {
 			t.Errorf("the rollout ended %s after the deployment, want one bake", took)
 		}

@@ -1,14 +1,19 @@
 package main
 
 import (
+	"bytes"
+	"context"
 	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -71,5 +76,56 @@ func TestTargetDeletesNothingUnasked(t *testing.T) {
 			c.t.Errorf("exit code %d, want 4 and the reason:\n%s", code, out)
 		}
 		c.fencekv("get app/hotfix", "", 0, "^on")
+	})
+}
+
+// statusHookConn calls hook before it sends a request for the status of a rollout.
+type statusHookConn struct {
+	net.Conn
+	hook func()
+}
+
+func (c statusHookConn) Write(p []byte) (int, error) {
+	if bytes.Contains(p, []byte("/v1/rollouts/")) {
+		c.hook()
+	}
+	return c.Conn.Write(p)
+}
+
+// If this fails, a target without changes spreads somebody else's change in production, and asks nobody. That
+// change begins just before apply reads the status for the last time.
+func TestTargetAsksBeforeItContinuesLateRollout(t *testing.T) {
+	inCompany(t, func(c *company) {
+		var reads, lastRead atomic.Int64
+		hook := func() {
+			if reads.Add(1) == lastRead.Load() {
+				j := c.launch(inStages, "extra: 2")
+				time.Sleep(500 * time.Millisecond)
+				j.kill()
+			}
+		}
+		m, environ := c.newMachine(), []string{"HOME=" + c.t.TempDir()}
+		defer m.kill()
+		dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := m.dial(ctx, network, address)
+			return statusHookConn{conn, hook}, err
+		}
+		run := func(line string, want int, text string) {
+			var out strings.Builder
+			code := execute(c.t.Context(), &cli.App{Stdout: &out, Stderr: &out, Dial: dial, Environ: environ}, strings.Fields(line))
+			if code != want || !strings.Contains(out.String(), text) {
+				c.t.Errorf("%s: exit code %d, want %d and %q in:\n%s", line, code, want, text, &out)
+			}
+		}
+		run("context set prod --production --addr "+c.store.Endpoints()[0], 0, "")
+		apply := "apply --context prod --wait 1m " + c.target("a: old", "prune: false", "bake: 1s")
+		run(apply, 0, "no changes")
+		lastRead.Store(reads.Swap(0))
+		run(apply, wire.ExitUsage, "add --yes")
+		time.Sleep(30 * time.Second)
+		c.have("extra=2", "w1")
+
+		c.fencekv("rollout status app/", "", wire.ExitRollout, "To continue it: run the same apply again")
+		run(apply+" --yes", 0, "rolled out: 4 of 4")
 	})
 }

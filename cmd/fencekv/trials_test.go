@@ -94,6 +94,9 @@ func TestGoodChangeOutlastsDeployment(t *testing.T) {
 					began := time.Now()
 					operate(c, web)
 					j.ends(0, "(?s)trial is repeated.*rolled out")
+					if strings.Contains(j.out.String(), "a consumer ") {
+						t.Errorf("the consumer that has ended is not named:\n%s", &j.out)
+					}
 					if took, least := time.Since(began), time.Duration(3-stage)*20*time.Second; took < least {
 						t.Errorf("the rollout ended %s after the operation began, want %s or more", took, least)
 					}

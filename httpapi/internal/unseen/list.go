@@ -14,8 +14,8 @@ import (
 // maxListed limits the consumers in a response, and the prefixes in the metrics.
 const maxListed = 100
 
-const namelessAdvice = "If this is a service, it needs the right rollout on its last layer. " +
-	"To see its name, you need the right rollout on this prefix, or audit."
+const namelessAdvice = "If this is a service, it needs the rollout right on its last layer. " +
+	"To see its name, you need the rollout right on this prefix, or audit."
 
 // List returns the unseen consumers that follow keys under prefix, as who may see them, and how many more
 // there are. A mere reader learns only that a layer has some.
@@ -46,7 +46,7 @@ func (f follower) describe(state *fsm.State) wire.UnseenConsumer {
 		c.Person = view.PersonOf(person.Ref())
 	}
 	if person != nil || f.principal == fsm.Anonymous { // neither can be granted the right
-		c.Advice = fmt.Sprintf("If this is a service, give it its own principal, with the right rollout on %q. This needs the access right.", folderOf(f.home))
+		c.Advice = fmt.Sprintf("If this is a service, give it its own principal, with the rollout right on %q. This needs the access right.", folderOf(f.home))
 	} else {
 		c.Advice = "If this is a service, somebody with the access right can let it report:"
 		c.Command = shell.Command("fencekv access grant %s %s rollout", f.principal, folderOf(f.home))

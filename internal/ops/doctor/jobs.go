@@ -26,7 +26,7 @@ func checkJobs(c *Check, f *facts) string {
 		c.add(Warn, "Run `fencekv locks ls --jobs`. To repeat a run of --once-per, name it with --at. If a job is no longer scheduled, delete its record.", "The job %q is overdue.", lock)
 		folder := folderOf(lock)
 		if !f.allows(listJobs, wholeStore) && folder != wholeStore {
-			c.advise("Without the right read on the whole store, run `" + shell.Command("fencekv locks ls %s --jobs", folder) + "`.")
+			c.advise("Without the read right on the whole store, run `" + shell.Command("fencekv locks ls %s --jobs", folder) + "`.")
 		}
 		f.needs(listJobs, folder)
 		f.needs(changeJob, lock)

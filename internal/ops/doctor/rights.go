@@ -122,7 +122,7 @@ func (f *facts) explainGaps(c *Check) {
 		if len(g.rights.Names()) > 1 {
 			noun = "rights"
 		}
-		sentences = append(sentences, fmt.Sprintf("%s needs the %s %s on %s.", g.name, noun, g.rights, describeKeys(g.keys)))
+		sentences = append(sentences, fmt.Sprintf("%s needs the %s %s on %s.", g.name, g.rights, noun, describeKeys(g.keys)))
 	}
 	if f.caller() != nil {
 		sentences = append(sentences, "Your rights don't cover that, so ask somebody whose rights do.")

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -32,6 +33,8 @@ func troubled(kind trouble.Kind) func(*node) {
 	return func(n *node) { n.Status.Troubles = []wire.Trouble{{Kind: kind.Name, Advice: kind.Advice}} }
 }
 
+var namesRights = regexp.MustCompile(`needs the \S+ rights? on`)
+
 // If this fails, the person on call is sent to a command that refuses them.
 func TestAdviceNamesMissingRights(t *testing.T) {
 	onCall := fsm.Grant{Prefix: "cfg/", Rights: fsm.RightRead | fsm.RightWrite | fsm.RightLock | fsm.RightAdmin}
@@ -40,36 +43,36 @@ func TestAdviceNamesMissingRights(t *testing.T) {
 		want   string
 		change func(*node)
 	}{
-		{`read on "s/".`, measures(calm, `change_state{prefix="s/",state="stuck"} 1`, `change_state{prefix="cfg/",state="refused"} 1`)},
-		{`read on "s/".`, measures(calm, `consumers{prefix="s/",state="dropped"} 1`)},
-		{`read on "s/".`, measures(`refusal_causes{prefix="s/",state="found"} 1`)},
-		{`read,write,lock on "s/".`, measures(`job_problem{lock="s/",problem="invalid"} 1`)},
-		{`read on "s/".`, measures(`job_problem{lock="s/job",problem="overdue"} 1`)},
-		{`admin on "s/".`, measures(`job_problem{lock="s/",problem="overrun"} 1`)},
-		{"\nRaising the quota needs the right admin on the whole store.", measures(`prefix_keys{prefix="cfg/"} 5`, `prefix_keys_limit{prefix="cfg/"} 5`)},
-		{"right write", func(n *node) { n.Status.Counts.Bytes = 99 }},
-		{"right members", func(n *node) { n.Status.Role, n.Status.LogWrites.TypicalUs = "leader", 60_000 }},
-		{"right members", func(n *node) {
+		{`read right on "s/".`, measures(calm, `change_state{prefix="s/",state="stuck"} 1`, `change_state{prefix="cfg/",state="refused"} 1`)},
+		{`read right on "s/".`, measures(calm, `consumers{prefix="s/",state="dropped"} 1`)},
+		{`read right on "s/".`, measures(`refusal_causes{prefix="s/",state="found"} 1`)},
+		{`read,write,lock rights on "s/".`, measures(`job_problem{lock="s/",problem="invalid"} 1`)},
+		{`read right on "s/".`, measures(`job_problem{lock="s/job",problem="overdue"} 1`)},
+		{`admin right on "s/".`, measures(`job_problem{lock="s/",problem="overrun"} 1`)},
+		{"\nRaising the quota needs the admin right on the whole store.", measures(`prefix_keys{prefix="cfg/"} 5`, `prefix_keys_limit{prefix="cfg/"} 5`)},
+		{"write right", func(n *node) { n.Status.Counts.Bytes = 99 }},
+		{"members right", func(n *node) { n.Status.Role, n.Status.LogWrites.TypicalUs = "leader", 60_000 }},
+		{"members right", func(n *node) {
 			n.Status.Level, n.Status.KnownLevel = 1, 2
 			n.Status.Members = []wire.Member{{Name: "n1", Voter: true, KnownLevel: 2}, {Name: "n2", Voter: true, KnownLevel: 2}}
 		}},
-		{"right members", func(n *node) { n.Status.EncryptedTo = strings.TrimPrefix(n.Name, "n1") }},
-		{"right access", func(n *node) { n.Member.Voter = n.Name == "n1" }},
-		{"right access", expiring(wire.Expiry{})},
-		{"right audit", func(n *node) { n.Status.Expiring = nil }},
-		{"rights restore,access", troubled(trouble.Unrestored)},
+		{"members right", func(n *node) { n.Status.EncryptedTo = strings.TrimPrefix(n.Name, "n1") }},
+		{"access right", func(n *node) { n.Member.Voter = n.Name == "n1" }},
+		{"access right", expiring(wire.Expiry{})},
+		{"audit right", func(n *node) { n.Status.Expiring = nil }},
+		{"restore,access rights", troubled(trouble.Unrestored)},
 	} {
 		if got := adviceFor(c.change, onCall); !strings.Contains(got, c.want) || !strings.Contains(got, "ask somebody") {
 			t.Errorf("the person on call does not read %q in\n%s", c.want, got)
 		}
-		if got := adviceFor(c.change); !strings.Contains(got, "needs the right") || strings.Contains(got, "ask somebody") {
+		if got := adviceFor(c.change); !namesRights.MatchString(got) || strings.Contains(got, "ask somebody") {
 			t.Errorf("an unknown caller reads\n%s", got)
 		}
 		open := func(n *node) {
 			c.change(n)
 			n.Status.AccessControl = false
 		}
-		if got := adviceFor(c.change, fsm.Grant{Rights: fsm.AllRights}) + adviceFor(open); strings.Contains(got, "needs the right") {
+		if got := adviceFor(c.change, fsm.Grant{Rights: fsm.AllRights}) + adviceFor(open); namesRights.MatchString(got) {
 			t.Errorf("callers who may do everything read\n%s", got)
 		}
 	}
@@ -82,7 +85,7 @@ func TestAdviceNamesMissingRights(t *testing.T) {
 // If this fails, the advice for a new kind of trouble has a command, and does not say who may run it.
 func TestTroublesDeclareTheirSteps(t *testing.T) {
 	for _, kind := range trouble.Kinds() {
-		if strings.Contains(kind.Advice, "`fencekv ") && !strings.Contains(adviceFor(troubled(kind)), "needs the right") {
+		if strings.Contains(kind.Advice, "`fencekv ") && !namesRights.MatchString(adviceFor(troubled(kind))) {
 			t.Errorf("add %s to troubleSteps", kind.Name)
 		}
 	}

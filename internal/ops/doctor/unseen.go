@@ -13,8 +13,8 @@ import (
 // problemUnseen is the problem of a Note about consumers that may not report.
 const problemUnseen = "unseen"
 
-const unseenAdvice = "If this is a service, it needs the right rollout on its last layer. " +
-	"With the right rollout on these prefixes, or audit, doctor shows its name."
+const unseenAdvice = "If this is a service, it needs the rollout right on its last layer. " +
+	"With the rollout right on these prefixes, or audit, doctor shows its name."
 
 // unseenPrefixes returns those with a consumer whose reports the node refuses.
 func (s series) unseenPrefixes() []string {

@@ -148,7 +148,7 @@ the others. See docs/setup/people.md for an issuer with groups.`,
 			return a.makeSecrets(cmd.Context(), secrets)
 		},
 	}
-	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show what would change; the right audit is enough")
+	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show what would change; the audit right is enough")
 	cmd.Flags().BoolVar(&prune, "prune", false, "revoke the principals that are not in the file")
 	cmd.Flags().StringVar(&secretsDir, "secrets-dir", "", "make a secret in this `directory` for each new principal")
 	return cmd

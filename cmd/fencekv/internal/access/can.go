@@ -25,7 +25,7 @@ may ask about themselves.
 NAME may be the name or ID of a person who is signed in. The result then lists
 each role and group that gives them the right.
 
-The result for write includes what else the write needs, such as the right lock
+The result for write includes what else the write needs, such as the lock right
 if the key is fenced.`,
 		Example:           "  fencekv access can bill write app/bill/limits",
 		Args:              cobra.RangeArgs(2, 3),
@@ -70,7 +70,7 @@ func parseNeed(right string, key []string) (need fsm.Need, err error) {
 		return need, fmt.Errorf("the key %q %s", key[0], problem)
 	}
 	if need.Right == fsm.RightRollout && !strings.HasSuffix(key[0], "/") {
-		return need, fmt.Errorf("the right rollout is about a tree\nAsk about a prefix that ends in a slash, not %q", key[0])
+		return need, fmt.Errorf("the rollout right is about a tree\nAsk about a prefix that ends in a slash, not %q", key[0])
 	}
 	need.Key = key[0]
 	return need, nil
@@ -140,7 +140,7 @@ func decide(ctx context.Context, c *cli.Caller, p *wire.Principal, need fsm.Need
 	return yes
 }
 
-// grantUnderRollouts returns a grant that does what the right rollout on a tree does, or nil.
+// grantUnderRollouts returns a grant that does what the rollout right on a tree does, or nil.
 func grantUnderRollouts(p *fsm.Principal, tree string) *fsm.Grant {
 	prefix := wire.RolloutPrefix + tree
 	if p.GrantFor(fsm.RightRead, prefix) == nil || p.GrantFor(fsm.RightLock, prefix) == nil {

@@ -89,10 +89,13 @@ func recoverNode(a *cli.App, o cluster.RecoverOptions, sure bool) error {
 		done.Cluster = r.Cluster
 	}
 	view := func() term.Sheet { return done.sheet(a.ScreenOf(a.Stdout)) }
-	if err := a.ShowAs(done, view); err != nil || !sure || a.Flags.Output == cli.AsJSON {
+	if err := a.ShowAs(done, view); err != nil {
 		return err
 	}
-	adviseAdoption(a, "Once the node is ready", r.Facts.ImageCluster)
+	explainRestoration(a, done.Restoration)
+	if sure && a.Flags.Output != cli.AsJSON {
+		adviseAdoption(a, "Once the node is ready", r.Facts.ImageCluster)
+	}
 	return nil
 }
 

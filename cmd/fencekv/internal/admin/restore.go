@@ -120,6 +120,7 @@ func (r *restorer) preview(ctx context.Context, options []client.WriteOption) er
 		return sheet
 	})
 	if err == nil {
+		explainRestoration(r.app, plan.Restoration)
 		r.explain(ctx, plan.Restoration, plan.Keys)
 	}
 	return err
@@ -160,6 +161,7 @@ func (r *restorer) restore(ctx context.Context, options []client.WriteOption) er
 	if err != nil {
 		return err
 	}
+	explainRestoration(r.app, done.Restoration)
 	if origin := r.explain(ctx, done.Restoration, nil); origin != "" && r.app.Flags.Output != cli.AsJSON {
 		adviseAdoption(r.app, "If this cluster replaces the backup's", origin)
 	}

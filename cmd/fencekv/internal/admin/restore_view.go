@@ -59,6 +59,18 @@ func restorationForScripts(r *wire.Restoration) term.Sheet {
 	return s
 }
 
+// explainRestoration says on stderr what the lines of restorationForScripts mean, if those were printed.
+func explainRestoration(a *cli.App, r *wire.Restoration) {
+	if r == nil || a.Flags.Output == cli.AsJSON || a.ScreenOf(a.Stdout).IsTerminal() {
+		return
+	}
+	cli.NoteLines(a, []string{
+		`"image" says where the data comes from. You need "epoch" only for --min-epoch.`,
+		`"floor" is where new fencing tokens start. All older ones are refused.`,
+		`"revision" jumps ahead, so that none is used twice.`,
+	})
+}
+
 // namesInQuestion is how many names of each kind fit on the screen with the question.
 const namesInQuestion = 10
 

@@ -79,6 +79,8 @@ func (a *App) Explain(err error) int {
 		switch subject := cmp.Or(r.Key, r.Resource); {
 		case r.Code == wire.CodeUnauthenticated:
 			e.advice = a.sentCredential(e.advice)
+		case r.Code == wire.CodeForbidden:
+			e.clarifyRights()
 		case r.Code == wire.CodeStaleOwner && subject != "": // without --resource, the reader needs a right on the whole store
 			filter := "--late"
 			if hasType[noWriteError](err) {

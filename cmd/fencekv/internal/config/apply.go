@@ -80,7 +80,6 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 	}
 	// Read the file and compare before taking the lock. The lock makes others wait, and from then
 	// on these keys need a token.
-	f.Holder = cli.DefaultHolder(a)
 	p, err := in.review(cmd.Context(), a, c, f)
 	if err != nil {
 		return err
@@ -94,14 +93,17 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 		if f.Dry {
 			return preview(a, cmd, c, p, r)
 		}
-		if err := in.confirmResume(cmd.Context(), a, c, r); err != nil {
+		return r.Verify(cmd.Context(), a, c, p, f, in.owesProductionQuestion(a))
+	}
+	question := in.question(a, p, f)
+	if mayBeMistyped(cmd, p, r) {
+		if in.saved != nil || a.Flags.Yes || !cli.CanAsk(a) {
+			return fmt.Errorf("%w. Nothing was changed", emptyPrefix(p))
+		}
+		if err := r.TurnOffWithoutConsumers(cmd.Context(), c, prefix); err != nil {
 			return err
 		}
-		return r.Verify(cmd.Context(), a, c, p, f)
-	}
-	question, err := in.question(a, cmd, c, p, f, r)
-	if err != nil {
-		return err
+		question = firstValuesQuestion(prefix, r)
 	}
 	asks := question != ""
 	if asks {

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -12,7 +11,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/rollout"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // preview ends the review of a plan that is not applied now.
@@ -38,45 +36,29 @@ func emptyPrefix(p *plans.Plan) error {
 }
 
 // question returns what apply must ask before it writes, or "".
-func (in *input) question(a *cli.App, cmd *cobra.Command, c *cli.Caller, p *plans.Plan, f *plans.Flags, r *rollout.Flags) (string, error) {
-	if mayBeMistyped(cmd, p, r) {
-		if in.saved != nil || a.Flags.Yes || !cli.CanAsk(a) {
-			return "", fmt.Errorf("%w. Nothing was changed", emptyPrefix(p))
-		}
-		return askForFirstValues(cmd.Context(), c, p, r)
-	}
+func (in *input) question(a *cli.App, p *plans.Plan, f *plans.Flags) string {
 	deletes := p.Count(tree.Delete)
 	asks := f.Prune
 	if in.target != nil {
-		asks = deletes > 0 || a.Flags.IsProduction()
+		asks = deletes > 0 || in.owesProductionQuestion(a)
 	}
 	switch {
 	case !asks || a.Flags.Yes:
-		return "", nil
+		return ""
 	case in.target != nil && deletes == 0:
-		return "Apply this plan?", nil
+		return "Apply this plan?"
 	}
-	return "Apply this plan, which deletes " + term.CountOf(deletes, "key") + "?", nil
+	return "Apply this plan, which deletes " + term.CountOf(deletes, "key") + "?"
 }
 
-// askForFirstValues returns the question for an empty prefix. It drops the rollout, unless consumers are running.
-func askForFirstValues(ctx context.Context, c *cli.Caller, p *plans.Plan, r *rollout.Flags) (string, error) {
-	s, err := trees.ReadRollout(ctx, c, p.Have.Prefix, 1)
-	r.On = r.On && trees.CountConsumers(s.Counts) > 0
-	return term.Printable(p.Have.Prefix) + " has no keys yet.\nStore these as its first values" + term.Mark(!r.On, ", without a rollout") + "?", err
+// firstValuesQuestion replaces question for a prefix that may be mistyped.
+func firstValuesQuestion(prefix string, r *rollout.Flags) string {
+	return term.Printable(prefix) + " has no keys yet.\nStore these as its first values" + term.Mark(!r.On, ", without a rollout") + "?"
 }
 
-// confirmResume asks the question of a production context before a target without changes continues a rollout,
-// which gives the stored values to further instances.
-func (in *input) confirmResume(ctx context.Context, a *cli.App, c *cli.Caller, r *rollout.Flags) error {
-	if in.target == nil || !r.On || !a.Flags.IsProduction() {
-		return nil
-	}
-	s, err := trees.ReadRollout(ctx, c, in.prefix(), 1)
-	if err != nil || s.Rollout == nil || !rollouts.IsUnfinished(s.Rollout.Phase) {
-		return err
-	}
-	return cli.Confirm(ctx, a, "", "Continue the unfinished rollout of "+term.Printable(in.prefix())+"?")
+// owesProductionQuestion reports whether checkArgs has put off the question of a production context.
+func (in *input) owesProductionQuestion(a *cli.App) bool {
+	return in.target != nil && a.Flags.IsProduction()
 }
 
 // checkUnasked refuses the deletes of a target that nobody was asked about. Their keys were written after the review.

@@ -140,7 +140,7 @@ func (r *importRun) count(changes []tree.Change, results []client.Result) (stop 
 }
 
 func (r *importRun) report() (err error) {
-	cli.NoteLines(r.app, r.plan.Want.Notes)
+	cli.NoteLines(r.app, treefile.ExplainNotes(r.app.ScreenOf(r.app.Stderr), r.plan.Want.Notes))
 	r.plan.NoteOverwritten(r.app)
 	if r.app.Flags.Output == cli.AsJSON {
 		err = r.app.ShowAs(r, nil)

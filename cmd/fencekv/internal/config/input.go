@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/rollout"
@@ -65,7 +66,8 @@ func (in *input) open(a *cli.App, cmd *cobra.Command, args []string, f *plans.Fl
 		return err
 	}
 	if f.HasNotes(a) {
-		cli.Notef(a, "prefix    %s\ncluster   %s\nstrategy  %s\n\n", term.Printable(in.prefix()), a.Flags.DescribeCluster(), r.Describe())
+		strategy := strings.Join(r.Describe(), "\n          ")
+		fmt.Fprintf(a.Stderr, "prefix    %s\ncluster   %s\nstrategy  %s\n\n", term.Printable(in.prefix()), a.Flags.DescribeCluster(), strategy)
 	}
 	if r.DropsStages() {
 		cli.Notef(a, "warning: --stages is empty, so all instances get the change at once\n")
@@ -85,6 +87,7 @@ func (in *input) prefix() string {
 
 // review returns the plan, or what remains to do of a saved one.
 func (in *input) review(ctx context.Context, a *cli.App, c *cli.Caller, f *plans.Flags) (*plans.Plan, error) {
+	f.Holder = cli.DefaultHolder(a)
 	if in.saved == nil {
 		return in.source.review(ctx, a, c, f)
 	}
@@ -112,6 +115,9 @@ func loadSaved(a *cli.App, cmd *cobra.Command, path string) (*plans.Saved, error
 	isNoPlan := errors.Is(err, plans.ErrNoPlan)
 	if from := cmd.Flag("from"); from.Changed && storedTree.MatchString(path) && (isNoPlan || errors.Is(err, fs.ErrNotExist)) {
 		return nil, fmt.Errorf("--from needs a file with an export of Consul or etcd\nFor keys in the store, write --from-prefix %s", shell.Word(from.Value.String()))
+	}
+	if format, _ := tree.FormatOf(path); format == tree.YAML && errors.Is(err, plans.ErrEmpty) {
+		return nil, fmt.Errorf("%s is empty. Nothing was changed\n%s", path, targets.Example)
 	}
 	if isNoPlan {
 		return nil, fmt.Errorf("%s needs the prefix, because %s is not a saved plan\n%s FILE PREFIX/\nA target needs no prefix. It is a file with the line fencekvTarget: 1",

@@ -78,7 +78,6 @@ func (s source) review(ctx context.Context, a *cli.App, c *cli.Caller, f *plans.
 	}
 	ctx, hide := trees.ShowKeysRead(ctx, a, "comparing with "+s.prefix)
 	defer hide()
-	f.Holder = cli.DefaultHolder(a)
 	return plans.Review(ctx, c, want, s.name, s.prefix, f)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path"
 	"strings"
@@ -78,16 +79,21 @@ func (s *sandbox) load(ctx context.Context, files []loadedFile) error {
 	return nil
 }
 
-// findUnparsed returns a file in a directory that has the ending of a format such as YAML, or "".
-func findUnparsed(dir string) string {
-	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
-		return ""
-	}
-	stored, _ := tree.Load(dir) // apply has just read it
-	for _, name := range stored.Keys() {
-		if _, err := tree.FormatOf(name); err == nil && path.Ext(name) != "" {
-			return name
+// findUnparsed returns a file in a directory that has the ending of a format such as YAML, or "". It opens no file.
+func findUnparsed(dir string) (found string) {
+	_ = fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error { // only a warning depends on it
+		if err != nil || name == "." {
+			return err
 		}
-	}
-	return ""
+		isHidden := strings.HasPrefix(entry.Name(), ".")
+		if isHidden && entry.IsDir() {
+			return fs.SkipDir
+		}
+		if _, unknown := tree.FormatOf("file" + path.Ext(name)); unknown == nil && !isHidden && !entry.IsDir() {
+			found = name
+			return fs.SkipAll
+		}
+		return nil
+	})
+	return found
 }

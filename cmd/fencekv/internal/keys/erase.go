@@ -24,7 +24,7 @@ func EraseCommand(a *cli.App) *cobra.Command {
 		Short: "Remove the earlier values of a key for good",
 		Long: `Remove the earlier values of a key for good, for example a password that was
 stored by mistake. The current value stays, so overwrite or delete the key
-first. erase needs the right admin, and asks first. A script must pass --yes.
+first. erase needs the admin right, and asks first. A script must pass --yes.
 It exits with 3 if the store knows no such key.
 
 ` + afterErase,

@@ -100,7 +100,7 @@ A key keeps its type if the text fits. See docs/configure/files.md.`,
 	cmd.Flags().StringVar(&contentType, "content-type", "", "content `type` to store with the value")
 	cmd.Flags().BoolVar(&ifAbsent, "if-absent", false, "write only if the key does not exist")
 	cmd.MarkFlagsMutuallyExclusive("if-absent", "if-revision")
-	cmd.Flags().StringVar(&stated, "type", "", "store the value as this `type`: string, number, boolean or date; needs the right read")
+	cmd.Flags().StringVar(&stated, "type", "", "store the value as this `type`: string, number, boolean or date; needs the read right")
 	for _, other := range []string{"content-type", "ttl", "sequence"} {
 		cmd.MarkFlagsMutuallyExclusive("type", other)
 	}

@@ -15,7 +15,7 @@ import (
 
 // defineTTL defines --ttl, after the flags that it excludes.
 func defineTTL(cmd *cobra.Command) *time.Duration {
-	ttl := cmd.Flags().Duration("ttl", 0, "delete the key after this time, 1s to 24h, unless another put --ttl comes first; needs the right lock, and can't write under a lock, not even your own")
+	ttl := cmd.Flags().Duration("ttl", 0, "delete the key after this time, 1s to 24h, unless another put --ttl comes first; needs the lock right, and can't write under a lock, not even your own")
 	for _, other := range []string{"sequence", "no-lock", "wait"} {
 		cmd.MarkFlagsMutuallyExclusive("ttl", other)
 	}

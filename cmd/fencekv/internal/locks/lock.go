@@ -204,9 +204,8 @@ func lock(a *cli.App, cmd *cobra.Command, cfg lockConfig) error {
 
 // acquire takes the lock. With --once-per, it starts the run that was due at that time.
 func (h *hold) acquire(ctx context.Context, c *cli.Caller, due time.Time) (err error) {
-	note := fmt.Sprintf("fencekv: waiting for the lock %s, for at most %s\n", h.cfg.name, h.cfg.wait)
 	if h.app.Progress == nil && !h.cfg.quiet { // a log gets one line instead
-		defer time.AfterFunc(2*time.Second, func() { fmt.Fprint(h.app.Stderr, note) }).Stop()
+		defer c.LogLockWait(ctx, h.app.Stderr, h.cfg.name, h.cfg.wait)()
 	}
 	if h.cfg.once.isGiven() {
 		return h.startRun(ctx, c, due)

@@ -29,7 +29,7 @@ func (p *Plan) fitKinds(ctx context.Context, c *client.Client) error {
 		return cli.AsRefusal(err)
 	case status.Level >= uint64(fsm.Level3):
 	case p.Want.RecordKinds:
-		return errors.New("--record-kinds needs a cluster whose upgrade to 0.4.0 is finalized\nSee fencekv upgrade finalize --help. Nothing was changed")
+		return errors.New(p.Want.Wording.Name("record-kinds") + " needs a cluster whose upgrade to 0.4.0 is finalized\nSee fencekv upgrade finalize --help. Nothing was changed")
 	default:
 		p.Want.Kinds = nil
 	}

@@ -197,6 +197,9 @@ func (p *Plan) file(m mask, flags *Flags) (f planFile, secrets int) {
 // ErrNoPlan means that a file is no saved plan at all.
 var ErrNoPlan = errors.New("not a saved plan")
 
+// ErrEmpty means that the file of a plan has no text.
+var ErrEmpty = errors.New("empty")
+
 // LoadSaved reads a saved plan from a file, or from standard input if path is -.
 func LoadSaved(ctx context.Context, a *cli.App, path string) (*Saved, error) {
 	if info, err := os.Stat(path); path != "-" && err == nil && info.IsDir() {
@@ -208,7 +211,7 @@ func LoadSaved(ctx context.Context, a *cli.App, path string) (*Saved, error) {
 		case err != nil:
 			return nil, err
 		case len(bytes.TrimSpace(text)) == 0:
-			return nil, fmt.Errorf("%s is empty\nCheck the step that should have saved the plan. Nothing was changed", name)
+			return nil, fmt.Errorf("%s is %w\nCheck the step that should have saved the plan. Nothing was changed", name, ErrEmpty)
 		case !bytes.Contains(text, []byte(`"`+treefile.PlanMark+`"`)): // other output may have got in before it
 			return nil, ErrNoPlan
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
@@ -77,7 +78,7 @@ func (p *Plan) show(a *cli.App, m mask, f *Flags) error {
 	if len(p.Changes) > 0 && p.done.changes > 0 {
 		cli.Notef(a, "%s, and this is the rest\n", p.Applied())
 	}
-	cli.NoteLines(a, p.Want.Notes) // last, so that a long plan doesn't hide them
+	cli.NoteLines(a, treefile.ExplainNotes(a.ScreenOf(a.Stderr), p.Want.Notes)) // last, so that a long plan doesn't hide them
 	p.NoteOverwritten(a)
 	if !f.Prune && f.HasNotes(a) {
 		p.noteUnpruned(a, f)

@@ -40,7 +40,7 @@ func setCommand(a *cli.App) *cobra.Command {
 		Long: `Set the retention or quota of a prefix. What you don't name stays as it is, and
 0 turns a setting off. A shorter retention drops older values, so it asks first.
 
-You need the right admin on the prefix, and for a quota on the folder above it.`,
+You need the admin right on the prefix, and for a quota on the folder above it.`,
 		Example: `  fencekv policy set app/prod/ --retention 90d
   fencekv policy set teams/web/ --max-bytes 100MiB --max-keys 10000`,
 		Args:              cobra.ExactArgs(1),
@@ -141,9 +141,37 @@ func send(cmd *cobra.Command, a *cli.App, prefix string, request *cli.WriteFlags
 	set := func(ctx context.Context, c *cli.Caller) (*wire.Changed, error) {
 		return c.SetPolicy(ctx, prefix, change, options...)
 	}
-	return cli.Ask(cmd.Context(), a, set, func(done *wire.Changed) term.Sheet {
+	err = cli.Ask(cmd.Context(), a, set, func(done *wire.Changed) term.Sheet {
 		return term.Sheet{Head: []string{"prefix", "revision"}, Rows: [][]string{{done.Resource, term.Number(done.Revision)}}}
 	})
+	if err == nil && a.Flags.Output != cli.AsJSON {
+		cli.Notef(a, "The policy of %s now %s.\n", term.Printable(prefix), describeChange(change))
+	}
+	return err
+}
+
+// describeChange returns a text such as "keeps all changes for 30d, and allows 100 keys".
+func describeChange(change wire.PolicyChange) string {
+	var parts []string
+	switch ms := change.RetentionMs; {
+	case ms == nil:
+	case *ms == 0:
+		parts = append(parts, "has no retention")
+	default:
+		parts = append(parts, "keeps all changes for "+shownRetention(*ms))
+	}
+	addQuota := func(most *int64, unit string) {
+		switch {
+		case most == nil:
+		case *most == 0:
+			parts = append(parts, "has no quota of "+unit+"s")
+		default:
+			parts = append(parts, fmt.Sprintf("allows %d %s%s", *most, unit, term.Mark(*most != 1, "s")))
+		}
+	}
+	addQuota(change.MaxKeys, "key")
+	addQuota(change.MaxBytes, "byte")
+	return strings.Join(parts, ", and ")
 }
 
 func listCommand(a *cli.App) *cobra.Command {

@@ -20,8 +20,9 @@ import (
 )
 
 // Verify is run for a plan without changes, before any lock is taken. A job that is run again must not
-// succeed just because its first run has written the values.
-func (r *Flags) Verify(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.Plan, f *plans.Flags) error {
+// succeed just because its first run has written the values. With asks, the user must agree before it continues a
+// rollout, because that gives the stored values to further instances.
+func (r *Flags) Verify(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.Plan, f *plans.Flags, asks bool) error {
 	if !r.On {
 		return nil
 	}
@@ -33,6 +34,11 @@ func (r *Flags) Verify(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.
 	case s.State == wire.RolloutRefused:
 		return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("%w\n%s", refusalOf(&s), trees.AdviseRefusal(ctx, c, &s)))
 	case s.State == wire.RolloutStuck || s.State == wire.RolloutRolling || trees.IsUnderWay(s.Rollout):
+		if asks {
+			if err := cli.Confirm(ctx, a, "", "Continue to roll out the last change of "+term.Printable(prefix)+"?"); err != nil {
+				return err
+			}
+		}
 		return a.WithToken(ctx, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error { return r.resume(ctx, a, c, p, token, f) })
 	case !r.insists: // there is nothing to roll out, so nobody has to try it
 		return nil
@@ -79,7 +85,7 @@ type pipeline struct {
 	recorded bool          // the store has had the record
 	ended    *wire.Rollout // nil unless somebody else has aborted or accepted it
 
-	seen map[life]wire.Consumer // during stages
+	seen map[life]wire.Consumer // during stages, or if trials are repeated
 
 	unseen unseenWarnings
 
@@ -107,7 +113,7 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 	p.record.AllowsStops = p.record.RepeatTrial && p.HasTarget()
 	alive, err := c.Lock(ctx, rollouts.PipelineLock(p.prefix, token), client.LockOptions{Holder: p.record.Holder})
 	if err != nil {
-		return fmt.Errorf("--rollout takes a lock under %s%s: %w", wire.RolloutPrefix, p.prefix, err)
+		return fmt.Errorf("%s takes a lock under %s%s: %w", p.nameOf("rollout"), wire.RolloutPrefix, p.prefix, err)
 	}
 	defer func() { _ = alive.Release(context.WithoutCancel(ctx)) }() // if this fails, the lease ends by itself
 	if len(p.changes) == 0 {

@@ -24,13 +24,16 @@ type stageClock struct {
 	seenAt    map[uint64]time.Time     // by report, when a process was first listed
 	longest   map[string]time.Duration // by service, for how long one process was listed
 	outlasted map[string]time.Time     // by service, when the bake of its survivor began
+	successor map[string]time.Time     // by service, when the bake began again after its first stop
 	announced bool                     // the user knows that the stage waits for a survivor
+	advised   bool                     // the user knows that successors stop too
 }
 
 func newStageClock(timeout, bake time.Duration) *stageClock {
 	return &stageClock{
 		timeout: timeout, bake: bake, advancedAt: time.Now(), waiting: math.MaxInt64,
 		seenAt: map[uint64]time.Time{}, longest: map[string]time.Duration{}, outlasted: map[string]time.Time{},
+		successor: map[string]time.Time{},
 	}
 }
 
@@ -39,6 +42,7 @@ func (c *stageClock) beginBake() {
 	if c != nil {
 		c.bakeBegan = time.Now()
 		clear(c.outlasted)
+		clear(c.successor)
 	}
 }
 
@@ -128,6 +132,15 @@ func (c *stageClock) findStopped() *wire.Survivors {
 		}
 	}
 	return nil
+}
+
+// noteSuccessor is for a result of findStopped. It reports whether the service's first successor has stopped too.
+func (c *stageClock) noteSuccessor(s wire.Survivors) (hasStopped bool) {
+	first, isKnown := c.successor[s.Service]
+	if !isKnown && len(s.Reports) > 0 {
+		c.successor[s.Service] = c.bakingSince(s)
+	}
+	return isKnown && c.bakingSince(s).After(first)
 }
 
 // survivorsOf returns nil unless the node has allowed orderly stops.

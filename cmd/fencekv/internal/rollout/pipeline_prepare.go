@@ -35,6 +35,15 @@ func (r *Flags) Preview(ctx context.Context, a *cli.App, c *cli.Caller, plan *pl
 	return p.prepare(ctx, plan)
 }
 
+// TurnOffWithoutConsumers turns the rollout off if no consumer of prefix runs, because nobody could try the change.
+func (r *Flags) TurnOffWithoutConsumers(ctx context.Context, c *cli.Caller, prefix string) error {
+	s, err := trees.ReadRollout(ctx, c, prefix, 1)
+	if err == nil && trees.CountConsumers(s.Counts) == 0 {
+		r.On = false
+	}
+	return err
+}
+
 // refuseForNow returns a refusal that is about the state of the fleet or the cluster. A preview only warns of it,
 // because that state may change before the plan is applied.
 func (p *pipeline) refuseForNow(refusal error) error {
@@ -89,10 +98,14 @@ func (r *Flags) checkConsumers(s *wire.RolloutStatus) error {
 	if n >= r.consumers {
 		return nil
 	}
-	return fmt.Errorf("%s has %s, and --min-consumers is %d. Nothing was changed\n"+
-		"To report, consumers need --watch, the rights read,rollout on %[1]s, and a cluster whose upgrade is finalized\n"+
+	need := fmt.Sprintf("%s is %d", r.nameOf("min-consumers"), r.consumers)
+	if r.HasTarget() && !r.insists {
+		need = "a rollout needs a running instance that tries the change"
+	}
+	return fmt.Errorf("%s has %s, and %s. Nothing was changed\n"+
+		"To report, consumers need --watch, the \"read\" and \"rollout\" rights on %[1]s, and a cluster whose upgrade is finalized\n"+
 		"Consumers that are down don't report either. %[4]s",
-		s.Prefix, term.CountOf(n, "consumer"), r.consumers,
+		s.Prefix, term.CountOf(n, "consumer"), need,
 		r.advisePlainApply()+r.adviseLine("If your programs only read the keys, and never report", "rollout: false"))
 }
 
@@ -113,14 +126,15 @@ func (p *pipeline) checkUndo(ctx context.Context, plan *plans.Plan) error {
 	}
 	advice := cmp.Or(term.Mark(p.HasTarget(), "Pass --rollout=false"), "Leave out --rollout") + ", or split the change. Nothing was changed"
 	if len(p.changes) >= fsm.MaxTxnOps || max(forward, back) > fsm.MaxTxnBytes {
-		return fmt.Errorf("--rollout needs a change that can be made and undone in one transaction, but this one is too large\n%s", advice)
+		return fmt.Errorf("%s needs a change that can be made and undone in one transaction, but this one is too large\n%s", p.nameOf("rollout"), advice)
 	}
 	if err := p.checkSpace(ctx, plan); err != nil || len(puts) == 0 {
 		return err
 	}
 	refusals, err := p.client.CheckTxn(ctx, p.prefix, puts)
 	if err == nil && len(refusals) > 0 && !plans.LacksSpace(&refusals[0]) { // checkSpace knows better
-		err = fmt.Errorf("--rollout could not undo this change, because the store would refuse the current values (%s %s)\n%s", refusals[0].Code, refusals[0].Key, advice)
+		err = fmt.Errorf("%s could not undo this change, because the store would refuse the current values (%s %s)\n%s",
+			p.nameOf("rollout"), refusals[0].Code, refusals[0].Key, advice)
 	}
 	return err
 }
@@ -136,7 +150,7 @@ func (p *pipeline) checkSpace(ctx context.Context, plan *plans.Plan) error {
 	ops := append(plan.Ops(p.changes), failed.recordOp())
 	refusals, err := p.client.CheckUndo(ctx, p.prefix, ops, client.Fence(p.record.Token), client.Reason(p.record.Reason))
 	if err == nil && len(refusals) > 0 && plans.LacksSpace(&refusals[0]) {
-		err = fmt.Errorf("--rollout would have no space to undo this change: %s\nNothing was changed", refusals[0].Detail)
+		err = fmt.Errorf("%s would have no space to undo this change: %s\nNothing was changed", p.nameOf("rollout"), refusals[0].Detail)
 	}
 	return err
 }
@@ -151,11 +165,11 @@ func (p *pipeline) prepareTrials(ctx context.Context) error {
 	refusal, isRefused := errors.AsType[*client.Problem](err)
 	switch {
 	case isRefused && refusal.Field == "stages", err == nil && (s.Stages == nil || s.Stages.Trials == nil):
-		return errors.New("--repeat-trial needs a cluster whose upgrade to 0.7.0 is finalized\nNothing was changed" + advice)
+		return errors.New(p.nameOf("repeat-trial") + " needs a cluster whose upgrade to 0.7.0 is finalized\nNothing was changed" + advice)
 	case err != nil:
 		return err
 	case s.Stages.Trials.Obstacle != "":
-		return fmt.Errorf("--repeat-trial can't work: %s\nNothing was changed%s", term.Printable(s.Stages.Trials.Obstacle), advice)
+		return fmt.Errorf("%s can't work: %s\nNothing was changed%s", p.nameOf("repeat-trial"), term.Printable(s.Stages.Trials.Obstacle), advice)
 	}
 	p.record.RepeatTrial = true
 	return nil
@@ -188,12 +202,12 @@ func (p *pipeline) prepareStages(ctx context.Context, s *wire.RolloutStatus) err
 		obstacle = now.Stages.Obstacle
 	}
 	if obstacle == "" && now.Stages.Services == nil && slices.Contains(p.stages, wire.StageEach) {
-		obstacle = "the size each needs a cluster whose upgrade to 0.6.0 is finalized"
+		obstacle = "a stage with one instance of each service needs a cluster whose upgrade to 0.6.0 is finalized"
 	}
 	withoutStages := p.adviseLine("To give all consumers each change at once", "stages: []")
 	if obstacle != "" {
 		obstacle = strings.Replace(obstacle, rollouts.AdvicePlainApply, p.advisePlainApply(), 1)
-		err := fmt.Errorf("--stages can't hold the change back: %s\nNothing was changed%s", term.Printable(obstacle), withoutStages)
+		err := fmt.Errorf("%s can't hold the change back: %s\nNothing was changed%s", p.nameOf("stages"), term.Printable(obstacle), withoutStages)
 		if err := p.refuseForNow(err); err != nil || now.Stages == nil {
 			return err
 		}
@@ -205,13 +219,13 @@ func (p *pipeline) prepareStages(ctx context.Context, s *wire.RolloutStatus) err
 		}
 	}
 	if len(deleted) > 0 && !now.Stages.Retained {
-		return fmt.Errorf("--stages can't hold the change back: it deletes %s, and the store may forget deleted keys while consumers need them\n"+
+		return fmt.Errorf("%s can't hold the change back: it deletes %s, and the store may forget deleted keys while consumers need them\n"+
 			"Nothing was changed. To keep them, an administrator can run: %s%s",
-			term.CountOf(len(deleted), "key"), shell.Command("fencekv policy set %s --retention 30d", p.prefix), withoutStages)
+			p.nameOf("stages"), term.CountOf(len(deleted), "key"), shell.Command("fencekv policy set %s --retention 30d", p.prefix), withoutStages)
 	}
 	if p.bake == 0 && p.check == "" {
-		cli.Notef(p.app, "warning: without --bake or --check, a stage ends as soon as its consumers are healthy, so a later crash can reach all%s\n",
-			p.adviseLine("To watch each stage", "bake: 1m"))
+		cli.Notef(p.app, "warning: without %s or --check, a stage ends as soon as its consumers are healthy, so a later crash can reach all%s\n",
+			cmp.Or(term.Mark(p.HasTarget(), "a bake"), "--bake"), p.adviseLine("To watch each stage", "bake: 1m"))
 	}
 	p.record.Stages = &rollouts.Stages{Stage: wire.Stage{Sizes: p.stages, Number: 1}, Deleted: deleted}
 	return nil

@@ -58,8 +58,8 @@ func (p *pipeline) watchStages(ctx context.Context) error {
 	p.noteConsumers(ctx)
 	st := p.record.Stages
 	for st != nil && st.Number <= int64(len(st.Sizes)) {
+		fmt.Fprintln(p.app.Stderr, p.describeStage(&st.Stage))
 		task := trees.DescribeStage(&st.Stage)
-		fmt.Fprintln(p.app.Stderr, task)
 		s, err := p.watchUntil(ctx, task, func(s *wire.RolloutStatus) (bool, error) { return p.fillStage(ctx, s) })
 		if err != nil {
 			return err
@@ -70,7 +70,7 @@ func (p *pipeline) watchStages(ctx context.Context) error {
 	if st == nil {
 		return nil
 	}
-	fmt.Fprintln(p.app.Stderr, trees.DescribeStage(&st.Stage))
+	fmt.Fprintln(p.app.Stderr, p.describeStage(&st.Stage))
 	_, err := p.await(ctx, "opening the last stage", func(s *wire.RolloutStatus) (bool, error) { return p.openStage(ctx, s) })
 	return err
 }
@@ -103,12 +103,13 @@ func (p *pipeline) fillStage(ctx context.Context, s *wire.RolloutStatus) (bool, 
 	}
 	isFirst := st.Chosen == 0
 	if !p.record.AdmitMore(n, s.StoreRevision) {
-		return p.arePlacesFilled(s) && n.Healthy == n.Admitted, nil
+		return p.arePlacesFilled(ctx, s) && n.Healthy == n.Admitted, nil
 	}
 	if countUnfilled(s) > 0 { // a successor may be new, and may stop
 		p.noteConsumers(ctx)
 	}
-	if isFirst && n.More == n.Consumers {
+	isSmallest := st.Sizes[0] == wire.StageEach // a smaller stage would leave a service out
+	if isFirst && n.More == n.Consumers && !isSmallest {
 		cli.Notef(p.app, "warning: the first stage admits all consumers of the change, so none is held back\n")
 	}
 	isCanary := n.Admitted == 0 || countUnfilled(s) > 0 || st.Sizes[max(st.Number, 1)-1] == wire.StageEach
@@ -145,66 +146,6 @@ func (p *pipeline) writeStages(ctx context.Context) error {
 		return nil
 	}
 	return err
-}
-
-// life names one process of a consumer.
-type life struct {
-	name      string
-	startedMs int64
-}
-
-// noteConsumers remembers the consumers of a rollout in stages. After its undo, the status omits the dead.
-func (p *pipeline) noteConsumers(ctx context.Context) {
-	if p.record.Stages == nil {
-		return
-	}
-	s, err := trees.ReadRollout(ctx, p.client, p.prefix, wire.MaxPage)
-	if err != nil || s.Change == nil { // only a message depends on it
-		return
-	}
-	if p.seen == nil {
-		p.seen = map[life]wire.Consumer{}
-	}
-	for _, c := range s.Consumers {
-		endedBefore := (hasEnded(c) || c.Restarted) && c.At < s.Change.At // such times sort as text
-		if !endedBefore && c.State != wire.ConsumerDropped {
-			p.seen[life{c.Name, c.StartedMs}] = c
-		}
-	}
-}
-
-// nameEnded says which of the noted consumers no longer run.
-func (p *pipeline) nameEnded(ctx context.Context) {
-	if len(p.seen) == 0 {
-		return
-	}
-	s, err := trees.ReadRollout(ctx, p.client, p.prefix, wire.MaxPage)
-	if err != nil {
-		return
-	}
-	complete := len(s.Consumers) < wire.MaxPage
-	var names []string
-	for _, c := range p.seen {
-		runs := slices.ContainsFunc(s.Consumers, func(now wire.Consumer) bool {
-			return now.Name == c.Name && now.StartedMs == c.StartedMs && !hasEnded(now)
-		})
-		if !runs && (complete || hasEnded(c)) {
-			names = append(names, term.Printable(c.Name))
-		}
-	}
-	slices.Sort(names)
-	if names = slices.Compact(names); len(names) == 0 {
-		return
-	}
-	list := strings.Join(names[:min(len(names), namedConsumers)], ", ")
-	if more := len(names) - namedConsumers; more > 0 {
-		list += fmt.Sprintf(" and %d more", more)
-	}
-	cli.Notef(p.app, "fencekv: %s ended during the rollout: %s\nRestart each one that has not been restarted or replaced\n", term.CountOf(len(names), "consumer"), list)
-}
-
-func hasEnded(c wire.Consumer) bool {
-	return c.State == wire.ConsumerLost || c.State == wire.ConsumerGone || c.State == wire.ConsumerDropped
 }
 
 // describeProgress says how many consumers are healthy. While a stage holds others back, it counts its own.

@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,16 +15,26 @@ import (
 )
 
 // arePlacesFilled reports whether each consumer that has ended has a successor. It notes when the bake must begin again.
-func (p *pipeline) arePlacesFilled(s *wire.RolloutStatus) bool {
+func (p *pipeline) arePlacesFilled(ctx context.Context, s *wire.RolloutStatus) bool {
 	if s.Stages != nil && s.Stages.Trials != nil && s.Stages.Trials.BakeFrom > p.bakeFrom {
 		if p.bakeFrom == 0 {
-			cli.Notef(p.app, "a consumer has ended without reporting a failure, so its trial is repeated\n")
+			p.announceRepeat(ctx, s.Stages.Trials)
 		}
 		p.bakeFrom = s.Stages.Trials.BakeFrom
 		p.canaries++
 		p.unbaked = true
 	}
 	return countUnfilled(s) == 0
+}
+
+// announceRepeat says who has ended. Nodes name a consumer only until it is replaced.
+func (p *pipeline) announceRepeat(ctx context.Context, t *wire.Trials) {
+	who := term.Printable(t.UnfilledFor)
+	if t.UnfilledFor == "" {
+		names, _ := p.findEnded(ctx)
+		who = cmp.Or(joinNames(names), "a consumer")
+	}
+	cli.Notef(p.app, "%s ended without reporting a failure. The change may not be to blame, so its trial is repeated with another process\n", who)
 }
 
 // trialBegan returns a revision that rises with each end, replacement and successor. It is 0 without --repeat-trial.
@@ -96,11 +107,33 @@ func (p *pipeline) noteSurvivors(s *wire.RolloutStatus) bool {
 		p.canaries++
 	}
 	c.noteProgress(s, p.canaries)
-	if late := c.findStopped(); late != nil && !c.announced {
-		c.announced = true
-		cli.Notef(p.app, "%s has stopped, so another process of its service must stay up for %s\n", term.Printable(late.Stopped), p.bake)
+	if late := c.findStopped(); late != nil {
+		p.announceStops(late)
 	}
 	return c.hasCandidates()
+}
+
+// announceStops says why a stage waits for a service. If a successor stops too, it advises long before the timeout.
+func (p *pipeline) announceStops(late *wire.Survivors) {
+	c, name := p.stage, term.Printable(late.Stopped)
+	if !c.announced {
+		c.announced = true
+		cli.Notef(p.app, "%s has stopped, so another process of its service must stay up for %s\n", name, p.bake)
+	}
+	if !c.advised && c.noteSuccessor(*late) {
+		c.advised = true
+		cli.Notef(p.app, "warning: processes such as %s keep stopping. Unless one stays up for %s, the rollout will time out and fail%s\n",
+			name, p.bake, p.adviseShorterBake(c.longest[late.Service]))
+	}
+}
+
+// adviseShorterBake returns a further line with a bake that processes of this lifetime outlast, or "".
+func (p *pipeline) adviseShorterBake(lifetime time.Duration) string {
+	bake := max(time.Second, (lifetime / 2).Truncate(time.Second))
+	if lifetime == 0 || bake >= p.bake {
+		return ""
+	}
+	return p.adviseLine("If you restart the processes that often on purpose", "bake: "+bake.String())
 }
 
 // shortLivedError is the failure of a rollout in which no process of a service has outlasted the bake.
@@ -115,7 +148,7 @@ var errNoProgress = errors.New("no progress")
 func (p *pipeline) timedOut(state error) error {
 	late := p.stage.findStopped()
 	if late == nil {
-		return fmt.Errorf("%w for %s (--rollout-timeout): %w", errNoProgress, p.timeout, state)
+		return fmt.Errorf("%w for %s (%s): %w", errNoProgress, p.timeout, p.nameOf("rollout-timeout"), state)
 	}
 	err := fmt.Errorf("%s has stopped with the new values, and no process of its service has stayed up for the bake of %s within the rollout-timeout of %s",
 		late.Stopped, p.bake, p.timeout)
@@ -126,11 +159,7 @@ func (p *pipeline) timedOut(state error) error {
 func (p *pipeline) adviseEnds(failure error) string {
 	const targets = "A target file allows orderly stops, such as those of cron tasks and migrations. See docs/configure/targets.md"
 	if short, ok := errors.AsType[shortLivedError](failure); ok {
-		advice := "Find out why it stopped: the new values may make a liveness probe fail"
-		if bake := max(time.Second, (short.longest / 2).Truncate(time.Second)); short.longest > 0 && bake < p.bake {
-			advice += p.adviseLine("If you restart its processes that often on purpose", "bake: "+bake.String())
-		}
-		return advice
+		return "Find out why it stopped: the new values may make a liveness probe fail" + p.adviseShorterBake(short.longest)
 	}
 	if _, silent := errors.AsType[silentEndError](failure); silent && !p.record.RepeatTrial {
 		const how = "To let a successor try the change first"

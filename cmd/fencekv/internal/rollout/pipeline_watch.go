@@ -37,7 +37,7 @@ func (p *pipeline) watch(ctx context.Context) (*wire.RolloutStatus, error) {
 	if err := p.watchStages(ctx); err != nil {
 		return nil, err
 	}
-	return p.watchUntil(ctx, "rolling out", p.isRolledOut)
+	return p.watchUntil(ctx, "rolling out", func(s *wire.RolloutStatus) (bool, error) { return p.isRolledOut(ctx, s) })
 }
 
 // watchUntil waits until works is true, and then checks and bakes. A canary that comes late gets the whole bake.
@@ -52,7 +52,7 @@ func (p *pipeline) watchUntil(ctx context.Context, task string, works func(*wire
 	}
 	if err == nil && p.bake > 0 && !p.needsBake(s) {
 		if s, err = p.checkOnce(ctx, works); err == nil && !p.needsBake(s) {
-			fmt.Fprintf(p.app.Stderr, "%s. This stage has admitted nobody new, so it needs no bake\n", describeProgress(s))
+			fmt.Fprintf(p.app.Stderr, "%s. This stage adds no instance, so it needs no bake\n", describeProgress(s))
 			return s, nil
 		}
 	}
@@ -116,13 +116,13 @@ func (p *pipeline) checkAndBake(ctx context.Context, s *wire.RolloutStatus, work
 }
 
 // isRolledOut reports whether all consumers work with the change. It returns an error if one does not.
-func (p *pipeline) isRolledOut(s *wire.RolloutStatus) (bool, error) {
+func (p *pipeline) isRolledOut(ctx context.Context, s *wire.RolloutStatus) (bool, error) {
 	if err := p.findFailure(s); err != nil {
 		return false, err
 	}
 	n := s.Counts
 	switch {
-	case !p.arePlacesFilled(s) || n.Trying+n.Waiting > n.Untouched:
+	case !p.arePlacesFilled(ctx, s) || n.Trying+n.Waiting > n.Untouched:
 		return false, nil
 	case int(n.Healthy) < p.consumers && n.Refused > 0 && s.Blocked:
 		return false, errUntested

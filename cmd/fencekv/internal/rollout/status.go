@@ -100,7 +100,11 @@ func printStatus(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.Rollout
 	var err error
 	switch state := changeState(s); {
 	case s.State == wire.RolloutStuck:
-		err = fmt.Errorf("the rollout is stuck: its pipeline has ended, or lost its lock\n%s", trees.AdviseStuckStatus(ctx, c, s))
+		advice := trees.AdviseStuckStatus(ctx, c, s)
+		if len(s.Causes) == 0 {
+			advice += "\nTo continue it: run the same apply again"
+		}
+		err = fmt.Errorf("the rollout is stuck: its pipeline has ended, or lost its lock\n%s", advice)
 	case state == wire.RolloutRefused && trees.IsUnderWay(s.Rollout) && trees.CountBlamed(s.Counts) > 0:
 		err = errors.New("not all consumers work with the current keys\nThe pipeline is about to undo its change")
 	case state == wire.RolloutRefused:

@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
@@ -64,23 +67,64 @@ func (r *Flags) HasTarget() bool { return r.target != "" }
 // DropsStages reports whether an empty --stages turns the stages off. It may come from a variable that is not set.
 func (r *Flags) DropsStages() bool { return r.On && r.flags.Changed("stages") && len(r.stages) == 0 }
 
-// Describe returns the strategy in effect, for people.
-func (r *Flags) Describe() string {
+// Describe returns the strategy in effect, in lines for people. Each rule ends with the name of its setting.
+func (r *Flags) Describe() []string {
 	if !r.On {
-		return "no rollout: the keys are written without stages, and without watching"
+		return []string{"no rollout: the keys are written without stages, and without watching"}
 	}
-	parts := []string{"rollout to all at once"}
+	reach := "all instances at once"
 	if len(r.stages) > 0 {
-		parts[0] = "rollout in stages " + strings.Join(r.stages, ",")
+		reach = describeSize(r.stages[0])
+		for _, size := range r.stages[1:] {
+			reach += ", then " + cmp.Or(term.Mark(size == wire.StageEach, "one of each service"), size)
+		}
+		reach += ", then all"
 	}
-	parts = append(parts, "bake "+r.bake.String(), term.Mark(!r.repeats, "no ")+"repeat-trial", "timeout "+r.timeout.String())
+	afterEnd := "the change can fail"
+	if r.repeats {
+		afterEnd = "another tries the change"
+	}
+	lines := []string{
+		reach + " (stages)",
+		fmt.Sprintf("they must stay healthy for %s (bake)", r.bake),
+		fmt.Sprintf("if one ends without an error, %s (repeat-trial)", afterEnd),
+		fmt.Sprintf("the change is undone after %s without progress (rollout-timeout)", r.timeout),
+	}
 	if r.insists {
-		parts = append(parts, fmt.Sprint("min-consumers ", r.consumers))
+		lines = append(lines, fmt.Sprintf("at least %s must report (min-consumers)", term.CountOf(r.consumers, "instance")))
 	}
 	if r.check != "" {
-		parts = append(parts, "with --check")
+		lines = append(lines, "your command must succeed (--check)")
 	}
-	return strings.Join(parts, ", ")
+	return lines
+}
+
+// describeSize says who gets the change in a stage of this size.
+func describeSize(size string) string {
+	if size == wire.StageEach {
+		return "one instance of each service"
+	}
+	return term.Printable(size) + " of the instances"
+}
+
+// describeStage spells the size out for users of a target, who may never have written it.
+func (r *Flags) describeStage(s *wire.Stage) string {
+	if !r.HasTarget() {
+		return trees.DescribeStage(s)
+	}
+	reach := "all instances"
+	if s.Number >= 1 && s.Number <= int64(len(s.Sizes)) {
+		reach = describeSize(s.Sizes[s.Number-1])
+	}
+	return fmt.Sprintf("stage %d of %d: %s", s.Number, len(s.Sizes)+1, reach)
+}
+
+// nameOf returns what messages call a setting. That is its flag, unless the value comes from a target.
+func (r *Flags) nameOf(setting string) string {
+	if r.HasTarget() && !r.flags.Changed(setting) {
+		return "the target's " + setting
+	}
+	return "--" + setting
 }
 
 // adviseLine returns a further line for an error, which says what to write into the target. Without one, it returns "".

@@ -21,6 +21,9 @@ import (
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
+// Example is the advice for a target that is incomplete.
+const Example = "A target has at least three lines, such as:\n  fencekvTarget: 1\n  prefix: app/web/\n  source: web.yaml"
+
 // Target is a target file, with its defaults filled in. Its paths are those that this process can open.
 type Target struct {
 	Path     string
@@ -78,8 +81,7 @@ func (t *Target) Fill(cmd *cobra.Command, f *plans.Flags, r *rollout.Flags) erro
 func (r *reader) complete() error {
 	for _, name := range []string{treefile.TargetMark, "prefix", "source"} {
 		if r.lines[name] == 0 {
-			return r.errorAt(name, errors.New("the key "+name+" is missing\nA target has at least three lines, such as:\n"+
-				"  fencekvTarget: 1\n  prefix: app/web/\n  source: web.yaml"))
+			return r.errorAt(name, errors.New("the key "+name+" is missing\n"+Example))
 		}
 	}
 	r.Files, r.Strategy = r.planFlags.Flags, r.rolloutFlags.Strategy()

@@ -64,7 +64,7 @@ func importTree(path string, format tree.Format, text []byte, prefix string, f *
 	from := f.from
 	t := Tree{Tree: tree.Tree{}, untyped: true, imported: true, leftOut: map[string]bool{}}
 	if from != "" && !strings.HasSuffix(from, "/") {
-		return t, fmt.Errorf("--from %q must end in a slash", from)
+		return t, fmt.Errorf("%s %q must end in a slash", f.wording().Name("from"), from)
 	}
 	entries, err := parseExport(path, format, text, f.MaxEntries())
 	if err != nil {
@@ -77,7 +77,8 @@ func importTree(path string, format tree.Format, text []byte, prefix string, f *
 		v := tree.Value{Data: e.value, Position: fmt.Sprintf("%s:%d", path, e.line)}
 		switch {
 		case !inside && from == "":
-			return t, fmt.Errorf("%s has the key %q, which is not under %s\nName the prefix to import with --from OLD/, or all keys with --from /. Nothing was changed", path, e.key, prefix)
+			return t, fmt.Errorf("%s has the key %q, which is not under %s\nName the prefix to import with %s, or all keys with %s. Nothing was changed",
+				path, e.key, prefix, f.wording().set("from", "OLD/"), f.wording().set("from", "/"))
 		case !inside:
 			outside++
 		case e.leftOut != "":

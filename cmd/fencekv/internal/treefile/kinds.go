@@ -53,8 +53,8 @@ func (w Tree) WarnOfOlderKeys(have *trees.Tree, ofSchema map[string]string) []st
 	if older == nil {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s: warning: programs get another type or name than the schema checks for %s, such as %s. To store what it checks, add --record-kinds",
-		w.nameOf(slices.Min(older)), term.CountOf(len(older), "key"), textfile.Quote(have.Prefix+slices.Min(older)))}
+	return []string{fmt.Sprintf("%s: warning: programs get another type or name than the schema checks for %s, such as %s. To store what it checks, add %s",
+		w.nameOf(slices.Min(older)), term.CountOf(len(older), "key"), textfile.Quote(have.Prefix+slices.Min(older)), w.Wording.set("record-kinds", ""))}
 }
 
 // kindOf returns the zero Kind for a text that it doesn't know.
@@ -146,8 +146,8 @@ func (w Tree) warnOfLeftovers(have *trees.Tree, changes []tree.Change) []string 
 	if left = slices.DeleteFunc(left, func(key string) bool { return fitting[key].Name != "" }); len(left) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s: warning: a name becomes both a value and a section, because %s stays. To delete all keys that the file lacks, use apply --prune",
-		w.name, textfile.Quote(have.Prefix+slices.Min(left)))}
+	return []string{fmt.Sprintf("%s: warning: a name becomes both a value and a section, because %s stays. To delete all keys that the file lacks, use %s",
+		w.name, textfile.Quote(have.Prefix+slices.Min(left)), w.Wording.setForApply("prune"))}
 }
 
 // WarnOfUnclear returns a warning if changes have YAML such as no or 0644, for which no schema has chosen a type.

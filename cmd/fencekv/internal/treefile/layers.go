@@ -20,7 +20,8 @@ import (
 // Merge returns w with the files of --override on top, and without the keys of --exclude.
 func (w Tree) Merge(ctx context.Context, a *cli.App, prefix string, f *Flags) (Tree, error) {
 	if f.expandOverrides && !slices.ContainsFunc(f.Overrides, isEnvFile) {
-		return w, errors.New("--expand-overrides needs --override with a .env file\nOther formats have no variables. For the first file, use --expand")
+		return w, fmt.Errorf("%s needs %s with a .env file\nOther formats have no variables. For the first file, use %s",
+			w.Wording.Name("expand-overrides"), w.Wording.Name("override"), w.Wording.set("expand", ""))
 	}
 	if len(f.Overrides)+len(f.exclude) == 0 {
 		return w, nil
@@ -63,17 +64,19 @@ func isEnvFile(path string) bool {
 }
 
 // expandFlag returns the flag that expands the variables of the file that f is for.
-func (f *Flags) expandFlag() string { return "--expand" + term.Mark(f.isOverride, "-overrides") }
+func (f *Flags) expandFlag() string {
+	return f.wording().set("expand"+term.Mark(f.isOverride, "-overrides"), "")
+}
 
 // adviseOnOverrides returns a line for the refusal of an --expand that may be meant for the overrides.
 func (f *Flags) adviseOnOverrides() string {
-	return term.Mark(len(f.Overrides) > 0 && !f.isOverride, "\nFor the files of --override, use --expand-overrides")
+	return term.Mark(len(f.Overrides) > 0 && !f.isOverride, "\nFor the files of "+f.wording().Name("override")+", use "+f.wording().set("expand-overrides", ""))
 }
 
 // checkExclude refuses the patterns that can't be meant so, because the keys that they should protect would change.
 func (w Tree) checkExclude(prefix string, exclude trees.Patterns) error {
 	if err := exclude.Check(); err != nil {
-		return fmt.Errorf("--exclude %w", err)
+		return fmt.Errorf("%s %w", w.Wording.Name("exclude"), err)
 	}
 	for _, pattern := range exclude {
 		if pattern == "" {
@@ -81,7 +84,7 @@ func (w Tree) checkExclude(prefix string, exclude trees.Patterns) error {
 		}
 		for _, start := range []string{prefix, w.Origin, "/"} {
 			if start != "" && strings.HasPrefix(pattern, start) && !coversAny(pattern, w.Tree) {
-				return fmt.Errorf("--exclude %q begins with %s\nName the keys without their prefix. Nothing was changed", pattern, term.Printable(start))
+				return fmt.Errorf("%s begins with %s\nName the keys without their prefix. Nothing was changed", w.Wording.namePattern(pattern), term.Printable(start))
 			}
 		}
 	}
@@ -195,10 +198,10 @@ func (w Tree) noteExcluded(have *trees.Tree) (notes []string) {
 	}
 	maps.DeleteFunc(all, func(key string, _ tree.Value) bool { return !w.exclude.Cover(key) })
 	if len(all) > 0 {
-		notes = append(notes, fmt.Sprintf("--exclude leaves %s alone, such as %s", term.CountOf(len(all), "key"), textfile.Quote(have.Prefix+all.Keys()[0])))
+		notes = append(notes, fmt.Sprintf("%s leaves %s alone, such as %s", w.Wording.Name("exclude"), term.CountOf(len(all), "key"), textfile.Quote(have.Prefix+all.Keys()[0])))
 	}
 	for _, pattern := range w.unmatched(have) {
-		notes = append(notes, fmt.Sprintf("warning: --exclude %q matches no key", pattern))
+		notes = append(notes, fmt.Sprintf("warning: %s matches no key", w.Wording.namePattern(pattern)))
 	}
 	return notes
 }
@@ -225,10 +228,10 @@ func (w Tree) CheckPrune(have *trees.Tree, changes []tree.Change) error {
 	}
 	advice := "Correct the pattern"
 	if meant := w.respell(unmatched[0], have); meant != nil {
-		advice = "Write " + meant.AsExclude() + " instead"
+		advice = "Write " + w.Wording.patterns(meant) + " instead"
 	}
-	return fmt.Errorf("--exclude %q matches no key, and --prune would delete keys such as %s\n%s, or leave it out. Nothing was changed",
-		unmatched[0], textfile.Quote(have.Prefix+changes[i].Key), advice)
+	return fmt.Errorf("%s matches no key, and %s would delete keys such as %s\n%s, or leave it out. Nothing was changed",
+		w.Wording.namePattern(unmatched[0]), w.Wording.Name("prune"), textfile.Quote(have.Prefix+changes[i].Key), advice)
 }
 
 // CheckSpelling refuses to change a key that a pattern of --exclude seems meant for, if that pattern matches none.
@@ -239,8 +242,8 @@ func (w Tree) CheckSpelling(have *trees.Tree, changes []tree.Change) error {
 	for _, pattern := range w.unmatched(have) {
 		meant := w.respell(pattern, have)
 		if i := slices.IndexFunc(changes, func(c tree.Change) bool { return meant.Cover(c.Key) }); i >= 0 {
-			return fmt.Errorf("--exclude %q matches no key, so the plan would change %s\nWrite %s instead, or leave it out. Nothing was changed",
-				pattern, textfile.Quote(have.Prefix+changes[i].Key), meant.AsExclude())
+			return fmt.Errorf("%s matches no key, so the plan would change %s\nWrite %s instead, or leave it out. Nothing was changed",
+				w.Wording.namePattern(pattern), textfile.Quote(have.Prefix+changes[i].Key), w.Wording.patterns(meant))
 		}
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/sops"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/internal/sys/memory"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
@@ -37,9 +38,10 @@ func loadDir(a *cli.App, path string, f *Flags) (t Tree, err error) {
 	case !known:
 		return t, fmt.Errorf("--files %q must be values, sections or merged", f.files)
 	case f.keepNewline && files != tree.Values:
-		return t, fmt.Errorf("--keep-newline does not go with --files %s", f.files)
+		return t, fmt.Errorf("%s does not go with %s", f.wording().Name("keep-newline"), f.wording().set("files", f.files))
 	case f.expand && files == tree.Values:
-		return t, errors.New("--expand needs --files sections or --files merged, because other files are not parsed" + f.adviseOnOverrides())
+		return t, fmt.Errorf("%s needs %s or %s, because other files are not parsed%s",
+			f.wording().Name("expand"), f.wording().set("files", "sections"), f.wording().set("files", "merged"), f.adviseOnOverrides())
 	case f.keepNewline:
 		files = tree.ExactValues
 	}
@@ -94,7 +96,7 @@ func loadFile(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 	}
 	switch {
 	case format == "":
-		return t, fmt.Errorf("%w\nGive the file such an ending, or use --format", unknown)
+		return t, fmt.Errorf("%w\nGive the file such an ending%s", unknown, term.Mark(f.Target == "", ", or use --format"))
 	case f.document != 0 && format != tree.YAML && format != tree.Properties:
 		return t, errors.New("--document is only for YAML and properties")
 	case f.expand && format != tree.Env:

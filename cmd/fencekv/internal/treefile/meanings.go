@@ -61,7 +61,7 @@ func (t *Tree) findOtherMeanings(f *Flags, read func(file string) (tree.Format, 
 		if format, text := read(file); format == tree.Env {
 			t.findVariables(file, text, files[file].variables, f.expandFlag())
 		} else if lines := files[file].profiles; lines != nil {
-			t.findProfiles(file, format, text, lines)
+			t.findProfiles(file, format, text, lines, f.wording())
 		}
 	}
 }
@@ -79,7 +79,7 @@ func (t *Tree) findVariables(file string, text []byte, keys map[int]string, flag
 }
 
 // findProfiles adds the documents that have one of these lines, unless the file has no other.
-func (t *Tree) findProfiles(file string, format tree.Format, text []byte, lines []int) {
+func (t *Tree) findProfiles(file string, format tree.Format, text []byte, lines []int, wording Wording) {
 	numbers, count := documentsOfLines(format, text)
 	slices.Sort(lines)
 	for _, line := range lines {
@@ -95,7 +95,7 @@ func (t *Tree) findProfiles(file string, format tree.Format, text []byte, lines 
 			continue
 		}
 		m.text = fmt.Sprintf("document %d is only for a Spring profile, but all documents make one tree, so everybody gets its settings. "+
-			"Use --document to give each document of the file its own prefix", document)
+			"Use %s to give each document of the file its own prefix", document, wording.Name("document"))
 		t.meanings = append(t.meanings, m)
 	}
 }
@@ -129,7 +129,7 @@ func (t Tree) explainProfiles(err error) {
 	for i, mistake := range mistakesIn(err) {
 		inProfile := func(m otherMeaning) bool { return m.isProfile && m.file == mistake.File && m.first <= mistake.Line }
 		if i < len(details) && details[i].SecondValue && slices.ContainsFunc(t.meanings, inProfile) {
-			mistake.Text += ". The file has Spring profiles, so use --document to give each document its own prefix"
+			mistake.Text += ". The file has Spring profiles, so use " + t.Wording.Name("document") + " to give each document its own prefix"
 			return
 		}
 	}

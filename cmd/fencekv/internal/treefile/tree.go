@@ -25,6 +25,7 @@ type Tree struct {
 	tree.Tree
 	Kinds       tree.Kinds
 	RecordKinds bool // each kind that the store lacks is a change
+	Wording     Wording
 
 	format   tree.Format // empty for a directory or an export
 	name     string      // of its file or directory
@@ -105,7 +106,7 @@ func load(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 		defer a.Progress.Show("reading " + path)()
 	}
 	t, err = loadPath(a, path, prefix, f)
-	t.RecordKinds = f.recordKinds
+	t.RecordKinds, t.Wording = f.recordKinds, f.wording()
 	if t.name = path; path == "-" {
 		t.name = textfile.Stdin
 	}
@@ -117,7 +118,7 @@ func load(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 	}
 	t.explainProfiles(err)
 	if !t.imported && f.from != "" {
-		return t, errors.New("--from needs an export of Consul or etcd\nCheck the file, or leave the flag out. Nothing was changed")
+		return t, errors.New(t.Wording.Name("from") + " needs an export of Consul or etcd\nCheck the file, or leave the setting out. Nothing was changed")
 	}
 	t.checkKeys(prefix)
 	err = errors.Join(t.checkTargetInput(f), t.checkTargets(f))

@@ -72,8 +72,8 @@ func (w Tree) keepTypes(have *trees.Tree, values tree.Tree) (_ tree.Tree, kinds 
 		}
 	}
 	if kept != nil {
-		notes = append(notes, fmt.Sprintf("%s: looks like an export without --typed, so the stored type stays for %s, such as %s. To store the file's types, add --record-kinds",
-			w.name, term.CountOf(len(kept), "key"), textfile.Quote(have.Prefix+slices.Min(kept))))
+		notes = append(notes, fmt.Sprintf("%s: looks like an export without --typed, so the stored type stays for %s, such as %s. To store the file's types, add %s",
+			w.name, term.CountOf(len(kept), "key"), textfile.Quote(have.Prefix+slices.Min(kept)), w.Wording.set("record-kinds", "")))
 	}
 	return want, kinds, notes
 }
