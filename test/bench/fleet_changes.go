@@ -38,7 +38,8 @@ func (r *fleetRun) change(ctx context.Context) error {
 	return r.endPhase(before)
 }
 
-// rollout changes the layer that all services share in three stages. etcd has nothing like it.
+// rollout changes a layer that all services share, in three stages. etcd has nothing like it. The layer is not the
+// one that the bystander writes, because apply leaves a fence.
 func (r *fleetRun) rollout(ctx context.Context) error {
 	if r.plan.Etcd || !r.plan.Follows() {
 		return nil
@@ -49,7 +50,7 @@ func (r *fleetRun) rollout(ctx context.Context) error {
 	}
 	limited, cancel := context.WithTimeout(ctx, r.fleet.bound)
 	defer cancel()
-	apply := exec.CommandContext(limited, r.fencekv, "apply", "-", fleet.Layers(0)[0], "--format", "yaml",
+	apply := exec.CommandContext(limited, r.fencekv, "apply", "-", fleet.Layers(0)[1], "--format", "yaml",
 		"--rollout", "--stages", "each,25%", "--min-consumers", fmt.Sprint(r.plan.Instances))
 	apply.Stdin = strings.NewReader("staged: true\n")
 	apply.Env = append(os.Environ(),
