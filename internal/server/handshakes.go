@@ -16,7 +16,7 @@ import (
 
 const (
 	// handshakeWait is how long a hello may wait for its turn.
-	handshakeWait = 4 * time.Second
+	handshakeWait = 7 * time.Second
 	// handshakeRest is how long the client then has for the rest of the handshake.
 	handshakeRest = 5 * time.Second
 	// longWait is the wait from which a dropped handshake is the node's fault.
