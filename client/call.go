@@ -203,11 +203,16 @@ func (c *Client) repeat(ctx context.Context, op *Call, s retryState, start time.
 		if err == nil || wasReceived(err) {
 			received = time.Now()
 		}
-		if result.rules.Has(wire.TryLater|wire.TryElsewhere) && !s.excuses(err) {
+		stay := stayAfter(ctx, endpoint, err)
+		if result.rules.Has(wire.TryLater|wire.TryElsewhere) && !s.excuses(err) && stay <= 0 {
 			c.endpoints.switchFrom(endpoint, err) // also for the next call, if this one ends here
 		}
 		var d decision
-		s, d = s.next(op, result, c.endpoints.isLast(op.routing(), s.tried, endpoint), 0.5+rand.Float64())
+		endsRound := stay > 0 || c.endpoints.isLast(op.routing(), s.tried, endpoint)
+		s, d = s.next(op, result, endsRound, 0.5+rand.Float64())
+		if stay > 0 {
+			d.pause = min(d.pause, stay)
+		}
 		switch last := d.cause; {
 		case err == nil:
 			continue

@@ -164,6 +164,9 @@ func (l *Lease) scheduleRenewal(err error) {
 			l.pause = l.newBackoff()
 		}
 		pause = min(nextPause(l.pause, err), l.untilLastCall())
+		if stay := l.untilLate(); stay > 0 && isBusy(err) {
+			pause = min(pause+busyPause, stay)
+		}
 	}
 	l.client.renewer.finish(l, pause)
 }
@@ -209,7 +212,8 @@ func (l *Lease) noteRenewal(node target, a *Answer, err error) error {
 		remainingMs, err = decodeRemainingMs(a)
 	}
 	ownFault := errors.Is(err, errPaused) || l.ctx.Err() != nil // a report's new lease cancels the old one's renewal
-	if err != nil && !leaseEnded(err) && !ownFault {
+	waits := isBusy(err) && l.stayAt(node) > 0
+	if err != nil && !leaseEnded(err) && !ownFault && !waits {
 		l.client.endpoints.switchFrom(node, err)
 	}
 	l.mu.Lock()

@@ -64,6 +64,9 @@ func (r *Registration) putNewest(patience time.Duration) (value *[]byte, err err
 		return nil, err
 	}
 	lease, err := r.put(*value, kind, patience)
+	if errors.Is(err, errAbandoned) {
+		err = nil // no failure, and the key still needs a put
+	}
 	r.edit(func() {
 		r.putting, r.err = false, err
 		if lease == nil {

@@ -5,12 +5,23 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // This file lets a report keep its lease. A put with the token costs the nodes far less than a new lease, and leaves
 // the renewals of a fleet spread over time.
+
+const (
+	// After overwriteTimeout, a put that says healthy may be lost. The end of its call would count against the node.
+	overwriteTimeout = DefaultTimeout - minContact
+	// overtakeAfter replaces that if the put holds up a prompt one.
+	overtakeAfter = 500 * time.Millisecond
+)
+
+// errAbandoned ends a put whose place a new lease takes at once.
+var errAbandoned = errors.New("client: the put was abandoned")
 
 // overwrites is what a report knows about its key. The goroutine in Registration.run owns it.
 type overwrites struct {
@@ -24,8 +35,7 @@ func (r *Registration) putReport(ctx context.Context, value []byte) (*Lease, err
 	last := &r.overwrites
 	if lease := last.lease; lease != nil && lease.isPunctual() {
 		last.lease = nil
-		// Below cluster level 3, the token of an expired lease could create a key that never ends.
-		_, err := r.client.Put(ctx, r.key, value, lease.Fence(), If(Exists()), ContentType(wire.TypeJSON))
+		err := r.overwrite(ctx, lease, value)
 		if err == nil {
 			*last = overwrites{lease: lease, value: value}
 			return lease, nil
@@ -44,4 +54,24 @@ func (r *Registration) putReport(ctx context.Context, value []byte) (*Lease, err
 		*last = overwrites{lease: lease, value: value}
 	}
 	return lease, err
+}
+
+// overwrite puts a value with the token of lease.
+func (r *Registration) overwrite(ctx context.Context, lease *Lease, value []byte) error {
+	ctx, abandon := context.WithCancelCause(withStay(ctx, lease))
+	defer abandon(nil)
+	if trafficOf(ctx) == patient {
+		defer time.AfterFunc(overtakeAfter, func() {
+			waiting, cancel := context.WithTimeout(ctx, overwriteTimeout-overtakeAfter)
+			defer cancel()
+			_ = r.await(waiting, func() bool { return r.prompt }) // or the time is over
+			abandon(errAbandoned)
+		}).Stop()
+	}
+	// Below cluster level 3, the token of an expired lease could create a key that never ends.
+	_, err := r.client.Put(ctx, r.key, value, lease.Fence(), If(Exists()), ContentType(wire.TypeJSON))
+	if err != nil && context.Cause(ctx) == errAbandoned {
+		return errors.Join(err, errAbandoned)
+	}
+	return err
 }

@@ -182,7 +182,7 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 			deadline = earlier(time.Now().Add(maxPart), deadline)
 		}
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, deadline)
+		ctx, cancel = withHTTPDeadline(ctx, op, endpoint, deadline)
 		defer cancel()
 		response, err = c.sendHTTP(ctx, op, endpoint, token)
 	}

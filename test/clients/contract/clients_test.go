@@ -38,7 +38,7 @@ func TestGo(t *testing.T) {
 
 // Links are the Go client's default.
 func TestGoOverLinks(t *testing.T) {
-	for _, c := range slices.Concat(loadCases, lossyCases, reportCasesWithout(notForGo)) {
+	for _, c := range slices.Concat(loadCases, lossyCases, reportCasesWithout(notForGo, notForGoOverLinks)) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cluster := newPlayedCluster(c.faults)

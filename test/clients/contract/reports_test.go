@@ -72,24 +72,12 @@ var (
 	waitsAtBusyNode   = []limit{onlyAt("1"), leases(1), stored("healthy", 3000, 5000), atMost(3, kinds("update"), 1000, 3000)}
 )
 
-// In Go, the put of a report is an ordinary call, which goes on to the next node after a timeout, 429 or 503.
+// In Go, the put of a report gets no copy. It goes on to the next node after 3.3 s if its link is silent, or if it says
+// trying over plain HTTP.
 var (
-	notForGo = []string{
-		"trying leaves a frozen node while the program waits",
-		"a healthy report leaves a frozen node with the renewal",
-		"trying overtakes a slow report with a new lease",
-		"a lost healthy report is repeated at the same node",
-		"a report waits at an overloaded node",
-		"a report waits at a node that limits it",
-		"a renewal waits at an overloaded node",
-		"a report leaves an overloaded node before it is overdue",
-	}
-	notForGoOverHTTP = []string{
-		"a consumer stays if no other node is quicker",
-		"a slow healthy report gets no copy",
-		"a renewal extends the wait for a healthy report",
-		"a slow healthy report gets no copy at a lone endpoint",
-	}
+	notForGo          = []string{"trying leaves a frozen node while the program waits"}
+	notForGoOverHTTP  = []string{"a consumer stays if no other node is quicker"}
+	notForGoOverLinks = []string{"a healthy report leaves a frozen node with the renewal"}
 )
 
 func reportCasesWithout(names ...[]string) []loadCase {

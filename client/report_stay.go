@@ -1,0 +1,84 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// This file keeps a report at a node that is only busy, until its renewal would get a copy at another one.
+
+// reportLateAfter is the time from a renewal to the copy of the next one.
+const reportLateAfter = DefaultTTL/3 + reportHedgeAfter
+
+// busyPause is what a busy node usually asks for in Retry-After.
+const busyPause = time.Second
+
+type stayKey struct{}
+
+// withStay returns a context for the put of a report that has lease.
+func withStay(ctx context.Context, lease *Lease) context.Context {
+	return context.WithValue(ctx, stayKey{}, lease)
+}
+
+// stayAfter returns for how long a call stays at node, although a try there has failed with err.
+func stayAfter(ctx context.Context, node target, err error) time.Duration {
+	lease, isReport := ctx.Value(stayKey{}).(*Lease)
+	excused := isBusy(err) || context.Cause(ctx) == errAbandoned
+	if !isReport || !excused {
+		return 0
+	}
+	return lease.stayAt(node)
+}
+
+// withHTTPDeadline limits a try over plain HTTP. A report that says healthy gets the rest of its stay.
+func withHTTPDeadline(ctx context.Context, op *Call, node target, deadline time.Time) (context.Context, context.CancelFunc) {
+	if op.traffic != patient {
+		return context.WithDeadline(ctx, deadline)
+	}
+	lease, isReport := ctx.Value(stayKey{}).(*Lease)
+	if !isReport {
+		return context.WithDeadline(ctx, deadline)
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	go func() {
+		for rest := time.Until(deadline); rest > 0; rest = lease.stayAt(node) {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(rest):
+			}
+		}
+		cancel(errSilent)
+	}()
+	return ctx, func() { cancel(nil) }
+}
+
+// stayAt returns for how long the lease's report still waits at node. That ends if the consumer moves.
+func (l *Lease) stayAt(node target) time.Duration {
+	rest := l.untilLate()
+	if rest <= 0 {
+		return 0
+	}
+	if followed, _ := l.client.nextTarget(l.routing(), nil); followed != node {
+		return 0
+	}
+	return rest
+}
+
+// untilLate is positive only for a report whose renewal needs no copy yet.
+func (l *Lease) untilLate() time.Duration {
+	if l.traffic != patient || l.ctx.Err() != nil {
+		return 0
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return reportLateAfter - l.elapsed(time.Now())
+}
+
+// isBusy reports whether a node works, but has no room for a request at the moment.
+func isBusy(err error) bool {
+	code := CodeOf(err)
+	return code == wire.CodeTooManyRequests || code == wire.CodeOverloaded
+}
