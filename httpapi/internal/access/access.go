@@ -327,10 +327,11 @@ func (a *Checker) Admit(c *call.Call, checkRights func(*call.Call) error) (time.
 			caller.Limits.Rate, caller.OnlyForRecords = rate, true
 		}
 	}
-	if write && fsm.IsReport(c.Arg) {
+	delay, err := c.Ticket.Admit(caller, write)
+	if write && err == nil && fsm.IsReport(c.Arg) {
 		c.Ticket.CountAsReport(c.Arg)
 	}
-	return c.Ticket.Admit(caller, write)
+	return delay, err
 }
 
 // AwaitAdmission is Admit for a call that has a goroutine, and so can wait.

@@ -1,7 +1,9 @@
 package admit
 
 import (
+	"cmp"
 	"context"
+	"path"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,8 +22,9 @@ const (
 //
 // A delivery lasts from the moment that a poll may respond until its consumer has reported, or polls again.
 type deliveries struct {
-	places  chan struct{} // has a value for each delivery
-	waiting atomic.Int64
+	places   chan struct{} // has a value for each delivery
+	services oneAtATime    // lets one consumer of each wait for a place, so that they take turns
+	waiting  atomic.Int64
 
 	mu   sync.Mutex             // guards open
 	open map[string]*time.Timer // by the key of the consumer's report
@@ -31,11 +34,17 @@ func newDeliveries() *deliveries {
 	return &deliveries{places: make(chan struct{}, maxDeliveries), open: map[string]*time.Timer{}}
 }
 
-// BeginDelivery waits until the node has time for the reports of one more consumer, or until ctx ends.
-func (g *Gate) BeginDelivery(ctx context.Context, consumer string) {
+// BeginDelivery waits until the node has time for the reports of one more consumer, or until ctx ends. Without a
+// principal, the folder of its report names its service.
+func (g *Gate) BeginDelivery(ctx context.Context, principal, consumer string) {
 	d := g.deliveries
 	d.waiting.Add(1)
 	defer d.waiting.Add(-1)
+	leave, err := d.services.acquire(ctx, cmp.Or(principal, path.Dir(consumer)))
+	if err != nil {
+		return
+	}
+	defer leave()
 	select {
 	case d.places <- struct{}{}:
 	case <-ctx.Done():

@@ -61,7 +61,7 @@ func (s *Watches) longPoll(w http.ResponseWriter, c *call.Call, q poll) error {
 		}
 		state, read, err := s.States.Read(w, c)
 		if err == nil && q.consumer != "" && woken && !over {
-			s.Gate.BeginDelivery(ctx, q.consumer)
+			s.Gate.BeginDelivery(ctx, c.Who.Principal, q.consumer)
 			state, read, err = s.States.Refresh(w, c, read) // the change may have been undone meanwhile
 		}
 		if err != nil {
