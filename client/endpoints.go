@@ -175,7 +175,7 @@ func (e *endpoints) switchFrom(failed target, why error) {
 	if e.leader == failed {
 		e.leader = target{}
 	}
-	if e.current == failed && !e.isKeptLocked(failed) {
+	if e.current == failed {
 		e.left[failed] = time.Now()
 		e.current = e.listed[(slices.Index(e.listed, failed)+1)%len(e.listed)]
 	}
@@ -321,6 +321,9 @@ func (e *endpoints) learn(t target, store, leader string) {
 	}
 	e.confirmLocked(t, e.store)
 	delete(e.left, t)
+	if e.isKeptLocked(t) && slices.Contains(e.listed, t) { // see way_crowd.go
+		e.current = t
+	}
 	if leader != e.named {
 		e.named, e.trusted = leader, e.trusts(leader)
 	}

@@ -78,7 +78,7 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 		tried := slices.Collect(maps.Keys(due))
 		next := slices.MinFunc(tried, func(a, b target) int { return due[a].Compare(due[b]) })
 		at := due[next]
-		if fresh, _ := l.client.nextTarget(l.routing(), tried); due[fresh].IsZero() && !at.Before(widenAt) {
+		if fresh, _ := l.client.nextTarget(l.copyRouting(), tried); due[fresh].IsZero() && !at.Before(widenAt) {
 			next, at = fresh, widenAt
 		}
 		if at.Before(busyUntil) {
@@ -115,7 +115,7 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 			if busyUntil = conn.advancedTo(sent).Add(l.hedgeAfter()); now.Before(busyUntil) {
 				continue
 			}
-			if busyUntil = now.Add(l.patienceWith(node, sent)); now.Before(busyUntil) {
+			if busyUntil = now.Add(l.patienceWith(node, sent, tries)); now.Before(busyUntil) {
 				continue
 			}
 			if due[next].IsZero() {

@@ -71,6 +71,22 @@ func TestReportAtSlowNode(t *testing.T) {
 			s.slowRenewals.Store(int64(never))
 			s.wantRenewal(7400*time.Millisecond, "n2", 2)
 		}},
+		{"it gets past that node and a frozen one", onlyLinks, 3, func(site *site) {
+			s := startReport(site)
+			s.slowRenewals.Store(int64(never))
+			s.set(faults{only: "n2", handshake: never, node: s.respond})
+			s.wantRenewal(9*time.Second, "n3", 3)
+		}},
+		{"other calls don't wait for its handshake", onlyLinks, 3, func(site *site) {
+			s := startReport(site)
+			s.loseFirstNode(never)
+			<-time.After(9 * time.Second)
+			began := time.Now()
+			_, err := s.client.Status(s.Context())
+			if took := time.Since(began); err != nil || took > time.Second {
+				s.Errorf("got %v after %s", err, took)
+			}
+		}},
 		{"it waits for one handshake after its node has gone down", onlyLinks, 3, func(site *site) {
 			s := startReport(site)
 			s.loseFirstNode(7 * time.Second)

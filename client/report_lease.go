@@ -16,16 +16,24 @@ var reportLastCalls = [...]time.Duration{7 * time.Second, 13400 * time.Milliseco
 
 func (l *Lease) routing() routing {
 	if l.traffic == patient {
+		return routing{prefer: sameNode, traffic: patient}
+	}
+	return urgentRenewals
+}
+
+// copyRouting is routing for the copies of a renewal. It ignores a crowd, which may be over when they are due.
+func (l *Lease) copyRouting() routing {
+	if l.traffic == patient {
 		return routing{prefer: sameNode}
 	}
 	return urgentRenewals
 }
 
-// isPunctual reports whether the lease lasts, and is not about to be overdue.
+// isPunctual reports whether the lease lasts, and its renewal is not late.
 func (l *Lease) isPunctual() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.ctx.Err() == nil && l.elapsed(time.Now()) < reportLastCalls[0]
+	return l.ctx.Err() == nil && l.elapsed(time.Now()) < reportLateAfter
 }
 
 // nextTraffic returns the traffic of the next try to renew.
@@ -58,7 +66,7 @@ func (l *Lease) untilLastCallLocked() time.Duration {
 // patienceWith returns how much longer a renewal needs no copy, because its node has shown since then that it is only
 // busy. In an election or without a leader, that node refuses the renewal by itself. But it may be unable to commit, so
 // the patience ends before the report is overdue, or before it expires. way_crowd.go has another reason to wait.
-func (l *Lease) patienceWith(node target, sent time.Time) time.Duration {
+func (l *Lease) patienceWith(node target, sent time.Time, tries int) time.Duration {
 	if l.traffic != patient {
 		return 0
 	}
@@ -66,7 +74,7 @@ func (l *Lease) patienceWith(node target, sent time.Time) time.Duration {
 		return minContact
 	}
 	conn := l.client.ways.at(node).shared.currentLink(l.client.AuthToken())
-	if conn == nil || !conn.isHeardSince(sent) {
+	if tries > 1 || conn == nil || !conn.isHeardSince(sent) {
 		return 0
 	}
 	l.mu.Lock()

@@ -18,16 +18,21 @@ func (e *endpoints) keepFollowing(t target, d time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if slices.Contains(e.listed, t) {
-		e.current, e.kept, e.keptUntil = t, t, time.Now().Add(d)
+		e.kept, e.keptUntil = t, time.Now().Add(d)
 	}
 }
 
-// limitFollowing changes the time of keepFollowing, unless that is over or about another target.
-func (e *endpoints) limitFollowing(t target, d time.Duration) {
+// settleAt ends keepFollowing after rest, unless that is over. If t works, following stays there, although the tries
+// that have timed out meanwhile have moved on.
+func (e *endpoints) settleAt(t target, works bool, rest time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.isKeptLocked(t) {
-		e.keptUntil = time.Now().Add(d)
+	if !e.isKeptLocked(t) {
+		return
+	}
+	e.keptUntil = time.Now().Add(rest)
+	if works && slices.Contains(e.listed, t) {
+		e.current = t
 	}
 }
 
@@ -62,5 +67,5 @@ func (w *way) leaveCrowd(u *upgrade) {
 	if u.conn != nil && time.Since(u.began) >= slowAfter {
 		rest = w.all.client.cfg.tryTimeout()
 	}
-	w.all.client.endpoints.limitFollowing(w.target, rest)
+	w.all.client.endpoints.settleAt(w.target, u.conn != nil, rest)
 }
