@@ -8,6 +8,7 @@ import (
 )
 
 // This file keeps a report at a node that is only busy, until its renewal would get a copy at another one.
+// Nodes favor renewals, so a put that is turned away also has a limit of its own.
 
 // reportLateAfter is the time from a renewal to the copy of the next one.
 const reportLateAfter = DefaultTTL/3 + reportHedgeAfter
@@ -15,21 +16,36 @@ const reportLateAfter = DefaultTTL/3 + reportHedgeAfter
 // busyPause is what a busy node usually asks for in Retry-After.
 const busyPause = time.Second
 
+// maxStayPause leaves time for the farewell, because Close doesn't interrupt the pauses of a put.
+const maxStayPause = reportPatience / 2
+
 type stayKey struct{}
+
+// reportStay belongs to one put with the token of lease.
+type reportStay struct {
+	lease     *Lease
+	busyUntil time.Time // from then on, it leaves a node that turns it away
+}
 
 // withStay returns a context for the put of a report that has lease.
 func withStay(ctx context.Context, lease *Lease) context.Context {
-	return context.WithValue(ctx, stayKey{}, lease)
+	limit := reportLateAfter
+	if trafficOf(ctx) == prompt {
+		limit = reportHedgeAfter
+	}
+	return context.WithValue(ctx, stayKey{}, reportStay{lease: lease, busyUntil: time.Now().Add(limit)})
 }
 
-// stayAfter returns for how long a call stays at node, although a try there has failed with err.
+// stayAfter is positive if a call stays at node, although a try there has failed with err. It limits the next pause.
 func stayAfter(ctx context.Context, node target, err error) time.Duration {
-	lease, isReport := ctx.Value(stayKey{}).(*Lease)
-	excused := isBusy(err) || context.Cause(ctx) == errAbandoned
-	if !isReport || !excused {
-		return 0
+	stay, isReport := ctx.Value(stayKey{}).(reportStay)
+	switch {
+	case isReport && isBusy(err):
+		return min(stay.lease.stayAt(node), time.Until(stay.busyUntil), maxStayPause)
+	case isReport && context.Cause(ctx) == errAbandoned:
+		return stay.lease.stayAt(node)
 	}
-	return lease.stayAt(node)
+	return 0
 }
 
 // withHTTPDeadline limits a try over plain HTTP. A report that says healthy gets the rest of its stay.
@@ -37,13 +53,13 @@ func withHTTPDeadline(ctx context.Context, op *Call, node target, deadline time.
 	if op.traffic != patient {
 		return context.WithDeadline(ctx, deadline)
 	}
-	lease, isReport := ctx.Value(stayKey{}).(*Lease)
+	stay, isReport := ctx.Value(stayKey{}).(reportStay)
 	if !isReport {
 		return context.WithDeadline(ctx, deadline)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
-		for rest := time.Until(deadline); rest > 0; rest = lease.stayAt(node) {
+		for rest := time.Until(deadline); rest > 0; rest = stay.lease.stayAt(node) {
 			select {
 			case <-ctx.Done():
 				return

@@ -7,6 +7,7 @@ import { QUICK_COPIES, QUICK_COPY_MS } from "./traffic.js";
 /**
  * @typedef {object} Stay Keeps a report at a node that is only busy.
  * @property {() => number} until returns when the report's renewal is late
+ * @property {number} busyUntil ends it for a request that is turned away, whatever the renewals do
  * @property {() => boolean} canWait reports whether nothing is pressing
  */
 
@@ -37,7 +38,7 @@ export async function hedge(endpoints, pacer, attempt, options) {
  */
 export function waitsOut(endpoints, endpoint, { status, code }, stay) {
   const isBusy = status === 429 || code === "overloaded";
-  return isBusy && staysAt(endpoints, endpoint, stay);
+  return isBusy && until(stay?.busyUntil ?? 0) > 0 && staysAt(endpoints, endpoint, stay);
 }
 
 /** @param {any} endpoints @param {object} endpoint @param {Stay} [stay] */
@@ -57,8 +58,9 @@ async function raceCopies(endpoints, pacer, attempt, { traffic, pace, stay, isFi
   let wasTurnedAway = false; // by a busy node
   let awaitsRetry; // that node, until its next attempt
   const heldUntil = () => {
-    const waits = wasTurnedAway || stay?.canWait();
-    return waits && staysAt(endpoints, first, stay) ? stay.until() : 0;
+    if (!staysAt(endpoints, first, stay)) return 0;
+    if (!wasTurnedAway) return stay.canWait() ? stay.until() : 0;
+    return until(stay.busyUntil) > 0 ? Math.min(stay.until(), stay.busyUntil) : 0;
   };
   const readyAt = (endpoint) =>
     pacer.readyAt(endpoint, traffic, staysAt(endpoints, endpoint, stay));
@@ -84,7 +86,7 @@ async function raceCopies(endpoints, pacer, attempt, { traffic, pace, stay, isFi
       if (waitsOut(endpoints, endpoint, error, stay)) {
         wasTurnedAway = true;
         awaitsRetry = endpoint;
-        retryAt = Math.min(retryAt + hintsOf(error).retryAfterMs, stay.until());
+        retryAt = Math.min(retryAt + hintsOf(error).retryAfterMs, stay.until(), stay.busyUntil);
       } else if (underWay === 0) {
         return undefined;
       }

@@ -7,7 +7,7 @@ import { ReportLease } from "./reportlease.js";
 import { ENDPOINT_CODES, isPassing } from "./retries.js";
 import { backoff, Deadline, onAbort, sleep, sleepUnless, Stopwatch } from "./time.js";
 import { until, within } from "./time.js";
-import { PATIENT, REPORT_PACE, URGENT, urgentPace } from "./traffic.js";
+import { PATIENT, REPORT_LATE_MS, REPORT_PACE, URGENT, urgentPace } from "./traffic.js";
 
 const HORIZON_MS = 4500; // a longer TTL doesn't slow down renewals and retries, except of a report
 const STRETCHES = [1, 2, 4]; // of a turn, in horizons. The store may only be slow
@@ -148,7 +148,7 @@ export class Registration {
     this.#outdated = new AbortController();
     const request = { ...put, requestId: await randomId() };
     const canWait = () => !put.report.pressing && !this.#put.report.pressing;
-    const stay = put.report && this.#stay(canWait);
+    const stay = put.report && this.#stay(canWait, 0); // only an update waits if it is turned away
     const answer = await this.#send(request, this.#givenUp, "put", { stay });
     const { leaseId, token } = jsonOf(answer);
     if (!leaseId) return undefined; // the key has ended since a first copy
@@ -174,7 +174,8 @@ export class Registration {
       }
       const { report } = this.#put;
       this.#outdated = new AbortController();
-      if (!(await lease.update(report, this.#stay(() => !report.pressing)))) break;
+      const busyMs = report.pressing ? REPORT_PACE.widenMs : REPORT_LATE_MS;
+      if (!(await lease.update(report, this.#stay(() => !report.pressing, busyMs)))) break;
       this.#reported = undefined;
       if (report === this.#put.report) this.#onPut.abort();
     }
@@ -182,10 +183,11 @@ export class Registration {
     if (lease.isLost) [this.#leaseId, this.#lastsMs] = [undefined, 0];
   }
 
-  /** @param {() => boolean} canWait @returns {import("./hedge.js").Stay} */
-  #stay(canWait) {
+  /** @param {() => boolean} canWait @param {number} busyMs @returns {import("./hedge.js").Stay} */
+  #stay(canWait, busyMs) {
     const { signal } = this.#closed;
-    return { canWait, until: () => (signal.aborted ? 0 : this.#reportLease?.lateAt ?? 0) };
+    const lateAt = () => (signal.aborted ? 0 : this.#reportLease?.lateAt ?? 0);
+    return { canWait, until: lateAt, busyUntil: performance.now() + busyMs };
   }
 
   // Returns when the key needs a new put, or after close.

@@ -58,7 +58,8 @@ export class ReportLease {
   }
 
   /**
-   * Reports whether it has stored a value. If not, a new lease must fence a late copy of that.
+   * Reports whether it has stored a value. If not, a new lease must follow. That fences a late copy
+   * only if it changes the stored value, because the key otherwise keeps its token.
    * @param {StatusReport} report @param {import("./hedge.js").Stay} stay
    */
   async update({ text, pressing }, stay) {
@@ -105,7 +106,7 @@ export class ReportLease {
     const limitMs = jsonOf(this.#confirmed).remainingMs - sent.elapsedMs;
     if (this.stopped.aborted || limitMs <= 0) return undefined;
     const passes = REPORT_PASSES_MS.map((ms) => performance.now() + ms - sent.elapsedMs);
-    const stay = { until: () => this.lateAt, canWait: () => false };
+    const stay = { until: () => this.lateAt, busyUntil: Infinity, canWait: () => false };
     const renewal = post(pathOf("renew", this.#key), { leaseId: this.#grant.leaseId });
     const options = { stay, limitMs, traffic: { ...PATIENT, passes } };
     return this.#send(renewal, this.#stopped, "renewal", options);

@@ -36,6 +36,8 @@ const (
 	lostHealthy // it gets no response
 	overloaded  // puts, updates and renewals get 503
 	limited     // they get 429
+	crowded     // puts, updates and farewells get 429, but renewals succeed
+	swamped     // the same, and Retry-After says 5 s
 	fenced      // updates are refused
 )
 
@@ -222,11 +224,14 @@ func reportedState(x exchange) string {
 // verdict returns how a node responds, in the words of cases.txt.
 func (c *playedCluster) verdict(x exchange) try {
 	isWrite := kinds("put update renew").counts(x)
+	isChange := kinds("put update farewell").counts(x)
 	switch {
 	case isWrite && c.has(overloaded, x):
 		return try{response: string(wire.CodeOverloaded), options: options{"retry-after": "1"}}
-	case isWrite && c.has(limited, x):
+	case isWrite && c.has(limited, x), isChange && c.has(crowded, x):
 		return try{response: string(wire.CodeTooManyRequests), options: options{"retry-after": "1"}}
+	case isChange && c.has(swamped, x):
+		return try{response: string(wire.CodeTooManyRequests), options: options{"retry-after": "5"}}
 	case x.kind == "update" && c.has(fenced, x):
 		return try{response: string(wire.CodeStaleOwner)}
 	}

@@ -9,6 +9,7 @@ import (
 
 // If one of these cases fails, a change scatters a fleet in that language, or a rollout misses a report.
 // The lease begins at 0 s, so it is renewed at 5 s, and that renewal gets its copy at 6.5 s.
+// Trying is sent 5 ms after a change, and healthy 5 ms later.
 
 var reportCases = []loadCase{
 	{"a report keeps its lease", "follow", 3, 12_000, changesAt(2000, 4000, 8000), []limit{
@@ -57,25 +58,45 @@ var reportCases = []loadCase{
 	{"a report takes a new lease while its renewal is late", "follow", 1, 9000, append(changesAt(7000), fault{lost, "1", 4000, 6900}), []limit{
 		answered("put", 7000, 7600), stored("healthy", 7000, 7700),
 	}},
-	{"a report waits at an overloaded node", "follow", 3, 9000, append(changesAt(1000), fault{overloaded, "1", 1000, 3000}), waitsAtBusyNode},
-	{"a report waits at a node that limits it", "follow", 3, 9000, append(changesAt(1000), fault{limited, "1", 1000, 3000}), waitsAtBusyNode},
+	{"a report waits at an overloaded node", "follow", 3, 9000, append(changesAt(1000), fault{overloaded, "1", 1008, 3000}), waitsAtBusyNode},
+	{"a report waits at a node that limits it", "follow", 3, 9000, append(changesAt(1000), fault{limited, "1", 1008, 3000}), waitsAtBusyNode},
 	{"a renewal waits at an overloaded node", "follow", 3, 9000, []fault{{overloaded, "1", 4000, 5500}}, []limit{
 		onlyAt("1"), renewedEvery(6550, 8500),
 	}},
-	{"a report leaves an overloaded node before it is overdue", "follow", 3, 14_000, append(changesAt(2000), fault{overloaded, "1", 1000, 60_000}), []limit{
+	{"a report leaves an overloaded node before it is overdue", "follow", 3, 14_000, append(changesAt(2000), fault{overloaded, "1", 2008, 60_000}), []limit{
 		atMost(0, awayFrom("1"), 0, 6450), stored("healthy", 6450, overdueMs), renewedEvery(overdueMs, 13_500),
 	}},
+	{"trying waits a moment at a crowded node", "follow", 3, 6000, append(changesAt(1000), fault{crowded, "1", 1000, 2000}), []limit{
+		onlyAt("1"), leases(1), stored("trying", 2000, 2600),
+	}},
+	{"trying leaves a crowded node while the program waits", "follow", 3, 9000, append(changesAt(4000), fault{crowded, "1", 1000, 60_000}), []limit{
+		atMost(0, awayFrom("1"), 0, 5450), leases(1), stored("trying", 5450, 5800), stored("healthy", 5450, 5900),
+	}},
+	{"a healthy report leaves a crowded node despite its renewals", "follow", 3, 14_000, append(changesAt(2000), fault{crowded, "1", 2008, 60_000}), []limit{
+		atMost(0, awayFrom("1"), 0, 8450), leases(1), stored("healthy", 8450, 8800), renewedEvery(5100, 13_500),
+	}},
+	{
+		"the put after a lost update does not wait at a crowded node", "follow", 3, 15_000,
+		append(changesAt(2000), fault{lostHealthy, "1", 2000, 3000}, fault{crowded, "1", 3000, 60_000}),
+		[]limit{stored("healthy", 2000, 12_500)},
+	},
+	{"trying overtakes a report at a crowded node", "follow", 3, 9000, append(changesAt(1000, 3000), fault{crowded, "1", 1008, 60_000}), []limit{
+		stored("trying", 3000, 3500),
+	}},
+	{"a farewell leaves a crowded node", "follow", 3, 2100, append(changesAt(2000), fault{crowded, "1", 2008, 60_000}), leavesInTime},
+	{"a farewell does not wait for a long Retry-After", "follow", 3, 2100, append(changesAt(2000), fault{swamped, "1", 2008, 60_000}), leavesInTime},
 }
 
 var (
 	slowAcrossRenewal = append(changesAt(4000), fault{slowHealthy, "1", 4000, 9000})
-	waitsAtBusyNode   = []limit{onlyAt("1"), leases(1), stored("healthy", 3000, 5000), atMost(3, kinds("update"), 1000, 3000)}
+	leavesInTime      = []limit{atMost(0, awayFrom("1"), 0, 2100), stored("healthy", 2100, 5100), answered("farewell", 2100, 5100)}
+	waitsAtBusyNode   = []limit{onlyAt("1"), leases(1), stored("healthy", 3000, 5000), atMost(3, kinds("update"), 1008, 3000)}
 )
 
 // In Go, the put of a report gets no copy. It goes on to the next node after 3.3 s if its link is silent, or if it says
-// trying over plain HTTP.
+// trying over plain HTTP. The Close of a LiveConfig waits for a put without ending its stay, and so misses the farewell.
 var (
-	notForGo          = []string{"trying leaves a frozen node while the program waits"}
+	notForGo          = []string{"trying leaves a frozen node while the program waits", "a farewell leaves a crowded node", "a farewell does not wait for a long Retry-After"}
 	notForGoOverHTTP  = []string{"a consumer stays if no other node is quicker"}
 	notForGoOverLinks = []string{"a healthy report leaves a frozen node with the renewal"}
 )

@@ -29,7 +29,8 @@ class Hedge:
     3. A node that stays silent for a sixth of ttl gets another one, if the budget allows it.
     4. At a lossy endpoint, the first copies follow each other quickly.
     5. Until stay_until, a call waits at the node that is followed, if can_wait is true or the node
-       has said that it is busy. It then has only one try at a time.
+       has said that it is busy. It then has only one try at a time. Nodes favor renewals, which
+       extend stay_until, so a call that is turned away waits at most until busy_until.
     """
 
     kind: ClassVar[Kind] = Kind.URGENT
@@ -41,6 +42,7 @@ class Hedge:
     is_wanted: Callable[[], bool]
     last: Failure | None = None
     stay_until: Callable[[], float] = field(default=lambda: -math.inf)
+    busy_until: float = math.inf
     can_wait: Callable[[], bool] = field(default=lambda: False)
     _was_turned_away: bool = False  # by a busy node, in the current race
     _received: bool = False  # a copy that has failed may have taken effect
@@ -110,7 +112,7 @@ class Hedge:
             retry_at = time.monotonic() + next(pauses)
             if self._waits_out(result):
                 self._was_turned_away = True
-                retry_at = min(retry_at + result.pause, self.stay_until())
+                retry_at = min(retry_at + result.pause, self._busy_stay_until())
             elif not self._under_way:
                 break
             due[result.endpoint] = retry_at
@@ -135,15 +137,21 @@ class Hedge:
 
     def _held_until(self, due: dict[Endpoint, float]) -> float:
         """Return until when a race gets no further copies. That ends if the consumer moves."""
-        began_at_home = next(iter(due), None) == self.caller.nodes.home
-        waits = self._was_turned_away or self.can_wait()
-        return self.stay_until() if began_at_home and waits else -math.inf
+        if next(iter(due), None) != self.caller.nodes.home:
+            return -math.inf
+        if self._was_turned_away:
+            return self._busy_stay_until()
+        return self.stay_until() if self.can_wait() else -math.inf
+
+    def _busy_stay_until(self) -> float:
+        return min(self.stay_until(), self.busy_until)
 
     def _stays_at(self, endpoint: Endpoint) -> bool:
         return endpoint == self.caller.nodes.home and time.monotonic() < self.stay_until()
 
     def _waits_out(self, failure: Failure) -> bool:
-        return failure.is_busy() and self._stays_at(failure.endpoint)
+        has_time = time.monotonic() < self.busy_until
+        return has_time and failure.is_busy() and self._stays_at(failure.endpoint)
 
     def _has_copy(self, endpoint: Endpoint) -> bool:
         return any(copy.endpoint == endpoint for copy in self._under_way)

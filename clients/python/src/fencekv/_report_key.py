@@ -39,7 +39,8 @@ class ReportKey(Registration):
     """A registration whose value changes, and whose traffic is patient.
 
     An update stores a value under the lease that the key has. Unless that succeeds, a put takes a
-    new lease, whose token also fences a late copy of the update.
+    new lease. That fences a late copy of the update only if the put changes the stored value,
+    because the key otherwise keeps its token.
     """
 
     _max_horizon = _traffic.REPORT_TTL
@@ -167,6 +168,8 @@ class ReportKey(Registration):
 
         hedge = self._new_put_hedge(partial(self._caller.send_once, put), is_wanted)
         hedge.can_wait = lambda: not report.pressing
+        stay = _traffic.REPORT_COPY_AFTER if report.pressing else _traffic.REPORT_LATE_AFTER
+        hedge.busy_until = time.monotonic() + stay
         with suppress(Failure):
             return hedge.run() is not None
         return False
@@ -209,6 +212,7 @@ class ReportKey(Registration):
         report = self._newest
         hedge = self._new_put_hedge(send, is_wanted)
         hedge.can_wait = lambda: not (report.pressing or self._newest.pressing)
+        hedge.busy_until = -math.inf  # only an update waits at a node that turns it away
         return hedge.run()
 
     def _new_put_hedge(self, send: Send, is_wanted: Callable[[], bool]) -> PatientHedge:

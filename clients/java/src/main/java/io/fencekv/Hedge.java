@@ -94,8 +94,12 @@ final class Hedge {
     return routes.home().equals(endpoint) ? stay.left().getAsLong() : 0;
   }
 
+  private long busyStayLeftAt(Endpoint endpoint) {
+    return Math.min(stayLeftAt(endpoint), stay.busyLeft().getAsLong());
+  }
+
   private boolean waitsOut(Endpoint endpoint, Failure failure) {
-    return failure.isOverload() && stayLeftAt(endpoint) > 0;
+    return failure.isOverload() && busyStayLeftAt(endpoint) > 0;
   }
 
   private void pause(Backoff pauses, LongSupplier left) {
@@ -167,7 +171,7 @@ final class Hedge {
         if (waitsOut(failed, result.failure())) {
           turnedAway = true;
           long asked = Math.min(result.failure().head().number("Retry-After"), 60) * 1000;
-          due.put(failed, now + Math.min(asked + pauses.next(), stayLeftAt(failed)));
+          due.put(failed, now + Math.min(asked + pauses.next(), busyStayLeftAt(failed)));
           continue;
         }
         if (underWay.isEmpty()) {
@@ -220,7 +224,10 @@ final class Hedge {
 
     /** Returns for how long it gets no further copies. That ends if the consumer moves. */
     private long heldFor() {
-      return turnedAway || stay.canWait().getAsBoolean() ? stayLeftAt(first) : 0;
+      if (turnedAway) {
+        return busyStayLeftAt(first);
+      }
+      return stay.canWait().getAsBoolean() ? stayLeftAt(first) : 0;
     }
 
     private boolean hasCopy(Endpoint endpoint) {

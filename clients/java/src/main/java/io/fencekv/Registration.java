@@ -195,7 +195,7 @@ public final class Registration implements AutoCloseable {
     var body = Map.of("holder", "put with a TTL", "ttlMs", ttl, "replace", true, "key", key,
         "valueBase64", value.bytes());
     Call put = new Call("POST", "acquire/", key).json(body).as(Request.random(Request.NO_BASE, ""));
-    Hedge hedge = hedgeOf(put, () -> !value.prompt() && !wanted.prompt());
+    Hedge hedge = hedgeOf(put, () -> !value.prompt() && !wanted.prompt(), 0);
     try {
       return hedge.run(hedge.warning(trouble, this::patience), pace::putPauses);
     } finally {
@@ -203,11 +203,14 @@ public final class Registration implements AutoCloseable {
     }
   }
 
-  private Hedge hedgeOf(Call put, BooleanSupplier canWait) {
+  /** The put waits for at most busyStay at a node that turns it away. */
+  private Hedge hedgeOf(Call put, BooleanSupplier canWait, long busyStay) {
     ReportLease lease = reportLease;
     LongSupplier untilLate = () -> lease != null && isOpen() ? lease.untilLate() : 0;
+    long busyUntil = platform.monotonic() + busyStay;
+    var stay = new Stay(untilLate, () -> busyUntil - platform.monotonic(), canWait);
     Hedge.Sender once = (via, to) -> via.probeAndSend(put, to, Retries.Round.FIRST, Long.MAX_VALUE);
-    return new Hedge(caller, pace, once, Registration::isRefusal, new Stay(untilLate, canWait));
+    return new Hedge(caller, pace, once, Registration::isRefusal, stay);
   }
 
   private void noteStored(Value value) {
@@ -236,9 +239,10 @@ public final class Registration implements AutoCloseable {
     }
   }
 
-  /** Reports whether it has stored a value. If not, a new lease must fence a late copy of that. */
+  /** Reports whether it has stored a value. If not, a new lease must follow. */
   private boolean update(ReportLease lease, Value value) {
-    Hedge hedge = hedgeOf(lease.updateOf(key, value.bytes()), () -> !value.prompt());
+    long busyStay = value.prompt() ? Pace.REPORT_COPY_AFTER : Pace.REPORT_LATE_AFTER;
+    Hedge hedge = hedgeOf(lease.updateOf(key, value.bytes()), () -> !value.prompt(), busyStay);
     LongSupplier ownTime = lease.timeToUpdate(() -> wanted.prompt() && !value.prompt());
     LongSupplier left = () -> Math.min(ownTime.getAsLong(), patience());
     LongSupplier watched = value.prompt() ? hedge.warning(trouble, left) : left;

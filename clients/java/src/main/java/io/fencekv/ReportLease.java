@@ -87,7 +87,7 @@ final class ReportLease {
     pace.confirm(confirmed.sent());
     pace.awaitRenewal(this::isKept);
     var hedge = new Hedge(caller, pace, (via, to) -> via.sendOnce(Call.renewal(grant), to),
-        Registration::isRefusal, new Stay(this::untilLate, () -> false));
+        Registration::isRefusal, new Stay(this::untilLate, this::untilLate, () -> false));
     LongSupplier left = () -> kept ? confirmed.leaseLeft(platform) : 0;
     Response renewed = hedge.run(hedge.warning(trouble, left), pace::shortPauses);
     if (renewed == null) {
