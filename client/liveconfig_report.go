@@ -26,6 +26,7 @@ func (r *Reporter) leave(orderly bool) {
 	r.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), r.closeTimeout())
 	defer cancel()
+	r.key.leaving.Store(true)
 	r.key.flush(ctx) // a rollout must not miss a refusal
 	var farewell func(context.Context, uint64)
 	if orderly {

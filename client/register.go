@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -43,6 +44,7 @@ type Registration struct {
 	onError func(error) // may be nil
 
 	overwrites overwrites
+	leaving    atomic.Bool // the last flush has begun, so no put waits at a busy node
 
 	open  context.Context
 	close context.CancelCauseFunc

@@ -58,7 +58,7 @@ func (r *Registration) putReport(ctx context.Context, value []byte) (*Lease, err
 
 // overwrite puts a value with the token of lease.
 func (r *Registration) overwrite(ctx context.Context, lease *Lease, value []byte) error {
-	ctx, abandon := context.WithCancelCause(withStay(ctx, lease))
+	ctx, abandon := context.WithCancelCause(r.withStay(ctx, lease))
 	defer abandon(nil)
 	if trafficOf(ctx) == patient {
 		defer time.AfterFunc(overtakeAfter, func() {

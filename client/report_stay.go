@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -24,23 +25,24 @@ type stayKey struct{}
 // reportStay belongs to one put with the token of lease.
 type reportStay struct {
 	lease     *Lease
+	leaving   *atomic.Bool
 	busyUntil time.Time // from then on, it leaves a node that turns it away
 }
 
 // withStay returns a context for the put of a report that has lease.
-func withStay(ctx context.Context, lease *Lease) context.Context {
+func (r *Registration) withStay(ctx context.Context, lease *Lease) context.Context {
 	limit := reportLateAfter
 	if trafficOf(ctx) == prompt {
 		limit = reportHedgeAfter
 	}
-	return context.WithValue(ctx, stayKey{}, reportStay{lease: lease, busyUntil: time.Now().Add(limit)})
+	return context.WithValue(ctx, stayKey{}, reportStay{lease: lease, leaving: &r.leaving, busyUntil: time.Now().Add(limit)})
 }
 
 // stayAfter is positive if a call stays at node, although a try there has failed with err. It limits the next pause.
 func stayAfter(ctx context.Context, node target, err error) time.Duration {
 	stay, isReport := ctx.Value(stayKey{}).(reportStay)
 	switch {
-	case isReport && isBusy(err):
+	case isReport && isBusy(err) && !stay.leaving.Load():
 		return min(stay.lease.stayAt(node), time.Until(stay.busyUntil), maxStayPause)
 	case isReport && context.Cause(ctx) == errAbandoned:
 		return stay.lease.stayAt(node)

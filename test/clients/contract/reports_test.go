@@ -94,9 +94,9 @@ var (
 )
 
 // In Go, the put of a report gets no copy. It goes on to the next node after 3.3 s if its link is silent, or if it says
-// trying over plain HTTP. The Close of a LiveConfig waits for a put without ending its stay, and so misses the farewell.
+// trying over plain HTTP.
 var (
-	notForGo          = []string{"trying leaves a frozen node while the program waits", "a farewell leaves a crowded node", "a farewell does not wait for a long Retry-After"}
+	notForGo          = []string{"trying leaves a frozen node while the program waits"}
 	notForGoOverHTTP  = []string{"a consumer stays if no other node is quicker"}
 	notForGoOverLinks = []string{"a healthy report leaves a frozen node with the renewal"}
 )
