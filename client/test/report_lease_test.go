@@ -79,7 +79,7 @@ func (h *putHolder) RoundTrip(r *http.Request) (*http.Response, error) {
 	return nil, io.ErrUnexpectedEOF
 }
 
-// If this fails, a refusal that was long on its way undoes a change that works.
+// If this fails, a refusal that was long on its way undoes a change that works, or raises an alert.
 func TestLateReportIsShutOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := bubble.Start(t, 1)
@@ -100,6 +100,10 @@ func TestLateReportIsShutOut(t *testing.T) {
 		response.Body.Close()
 		if _, report := storedReport(t, c); report.State != wire.ConsumerHealthy {
 			t.Errorf("the late put got %s, and the report says %+v", response.Status, report)
+		}
+		late, err := c.Client().Decisions(t.Context(), client.DecisionFilter{Late: true})
+		if err != nil || len(late.Decisions) > 0 {
+			t.Errorf("got the late writes %+v, %v", late, err)
 		}
 	})
 }
