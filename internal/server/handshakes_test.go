@@ -173,7 +173,7 @@ func TestHandshakesAreFair(t *testing.T) {
 				return host(i % c.addresses)
 			})
 			defer stop()
-			time.Sleep(6 * time.Second)
+			time.Sleep(handshakeWait * 3 / 2)
 			var clients sync.WaitGroup
 			for range c.parallel {
 				clients.Go(func() {
