@@ -71,6 +71,8 @@ type Call struct {
 	traffic traffic
 	// unhurried spares the node the pings during a Wait. Its silence then shows only in other calls, or at the deadline.
 	unhurried bool
+	// hedged means that the call renews a Lease, see hedge.go.
+	hedged bool
 	// resent means that an earlier call with this RequestID may have taken effect.
 	resent bool
 	// store is the ID of the store that the revisions in the call come from; empty if it is not known.

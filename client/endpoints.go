@@ -227,6 +227,13 @@ func (e *endpoints) isDoubtful(t target) bool {
 	return !e.health[t].confirmed && (len(e.listed) > 1 || t != e.current || e.addresses[t.url] == 0)
 }
 
+// hasServed reports whether t has answered for the client's store, even if it has failed since.
+func (e *endpoints) hasServed(t target) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.health[t].served
+}
+
 // ownStore returns the ID of the store that the client uses. It is empty if that is not known.
 func (e *endpoints) ownStore() string {
 	e.mu.Lock()

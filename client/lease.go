@@ -199,7 +199,7 @@ func (l *Lease) renew(ctx context.Context) error {
 // would name the old end of the lease.
 func (l *Lease) renewAtNode(ctx context.Context, node target) error {
 	op := newCompact(&link.Call{Op: link.Renew, Key: l.granted.Resource, LeaseID: l.granted.LeaseID})
-	op.WithRequestID, op.RequestID, op.traffic = true, NewRequestID(), l.nextTraffic()
+	op.WithRequestID, op.RequestID, op.traffic, op.hedged = true, NewRequestID(), l.nextTraffic(), true
 	a, err := l.client.try(ctx, &op, node)
 	return l.noteRenewal(node, a, err)
 }

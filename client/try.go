@@ -116,8 +116,11 @@ func (c *Client) contactDeadline(ctx context.Context, op *Call, sent, deadline t
 //
 //  1. A write must not go to another cluster, nor be put in doubt by a server that is no node.
 //  2. The caller has too little time to wait for a whole try at a node that hangs.
+//
+// A Lease has no time for two round trips, and any other store would refuse its renewal. So it asks only a target
+// that has never served the client.
 func (c *Client) probe(ctx context.Context, op *Call, endpoint target, token string, sent, deadline time.Time) error {
-	if op.Endpoint != "" || !c.endpoints.isDoubtful(endpoint) {
+	if op.Endpoint != "" || !c.endpoints.isDoubtful(endpoint) || op.hedged && c.endpoints.hasServed(endpoint) {
 		return nil
 	}
 	contact := c.contactDeadline(ctx, op, sent, deadline)
@@ -175,9 +178,12 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 		response, done = call.response(ctx)
 		defer done()
 	case errors.Is(err, errUseHTTP):
+		began := time.Now()
 		if err := c.probe(ctx, op, endpoint, token, sent, deadline); err != nil {
 			return nil, err
 		}
+		// On a slow line, the time of one try is too short for both requests.
+		deadline = earlier(deadline.Add(time.Since(began)), op.deadline)
 		if op.inParts() { // a link is never silent, because it has pings
 			deadline = earlier(time.Now().Add(maxPart), deadline)
 		}
