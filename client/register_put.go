@@ -146,7 +146,7 @@ func newFaultBackoff(p pace) *backoff.ExponentialBackOff {
 
 func (p *putRetries) pauseAfter(err error) time.Duration {
 	switch code := CodeOf(err); {
-	case code == wire.CodeLockHeld, code == wire.CodeTooManyRequests, code == wire.CodeOverloaded:
+	case code == wire.CodeLockHeld, isBusy(err):
 		return p.obstacle.NextBackOff()
 	case code == wire.CodeUnauthenticated: // a credential is often replaced soon, but each try counts as a guess
 		return min(p.refusal.NextBackOff(), 10*time.Second)

@@ -152,6 +152,7 @@ func (r *Reporter) Close() {
 	r.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), r.closeTimeout())
 	defer cancel()
+	r.key.leaving.Store(true)
 	var farewell func(context.Context, uint64)
 	if orderly {
 		farewell = r.sayStopped

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"errors"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -98,4 +99,29 @@ func TestReportAtSlowNode(t *testing.T) {
 			s.wantRenewal(14900*time.Millisecond, "n3", 3)
 		}},
 	})
+}
+
+// If this fails, a busy node delays the exit of a program that has refused its keys.
+func TestCloseAtBusyNode(t *testing.T) {
+	runAtSites(t, []siteCase{{"the last report goes to another node", allProtocols, 2, func(site *site) {
+		s := &reportingSite{site: site}
+		s.set(faults{node: s.respond})
+		reporter := s.client.NewReporter(client.ReporterOptions{Prefixes: []string{"web/"}})
+		reporter.Trying(&client.Tree{Revision: 1})
+		var stored atomic.Bool
+		s.set(faults{node: func(r *http.Request) (*http.Response, error) {
+			if r.Method == http.MethodPut && r.Host == "n1" {
+				<-time.After(10 * time.Millisecond)
+				return problem(wire.CodeOverloaded, wire.Facts{}), nil
+			}
+			stored.CompareAndSwap(false, r.Method == http.MethodPut)
+			return s.respond(r)
+		}})
+		began := time.Now()
+		reporter.Refused(&client.Tree{Revision: 1}, errors.New("no"))
+		reporter.Close()
+		if took := time.Since(began); !stored.Load() || took > 500*time.Millisecond {
+			s.Errorf("stored: %t after %s", stored.Load(), took)
+		}
+	}}})
 }

@@ -29,13 +29,6 @@ func (l *Lease) copyRouting() routing {
 	return urgentRenewals
 }
 
-// isPunctual reports whether the lease lasts, and its renewal is not late.
-func (l *Lease) isPunctual() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.ctx.Err() == nil && l.elapsed(time.Now()) < reportLateAfter
-}
-
 // nextTraffic returns the traffic of the next try to renew.
 func (l *Lease) nextTraffic() traffic {
 	l.mu.Lock()

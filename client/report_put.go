@@ -33,7 +33,7 @@ type overwrites struct {
 // putReport stores a value under the lease that the report has, or else under a new one.
 func (r *Registration) putReport(ctx context.Context, value []byte) (*Lease, error) {
 	last := &r.overwrites
-	if lease := last.lease; lease != nil && lease.isPunctual() {
+	if lease := last.lease; lease != nil && lease.untilLate() > 0 {
 		last.lease = nil
 		err := r.overwrite(ctx, lease, value)
 		if err == nil {
