@@ -59,7 +59,8 @@ type Config struct {
 	AllowPlaintext bool
 
 	// Timeout limits a call, including all its retries. The time that Lock waits for a lock does
-	// not count. One try gets a third of Timeout, but at least a second. Default: DefaultTimeout.
+	// not count. One try gets a third of Timeout, but at least a second. A status request that checks
+	// the node first has its own time. Default: DefaultTimeout.
 	Timeout time.Duration
 
 	// TLS names the files for https endpoints. Set it if the nodes' certificates come from your own

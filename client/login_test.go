@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -133,6 +134,37 @@ func TestLoginTokenOutage(t *testing.T) {
 				t.Errorf("got %v, want %v", err, want)
 			}
 			<-time.After(time.Minute)
+		}
+	})
+}
+
+// If this fails, a node that returns in another cluster ends a good login, and with it the program's locks.
+func TestLoginOutlastsAnotherCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var logins atomic.Int64
+		server := &lockServer{ttl: 5 * time.Second}
+		ours := inStore("ours", func(r *http.Request) (*http.Response, error) {
+			if r.URL.Path != wire.RouteLogin {
+				return server.play(r)
+			}
+			logins.Add(1)
+			return answer(http.StatusOK, wire.LoggedIn{Secret: "secret", RemainingMs: 3_600_000}), nil
+		})
+		n := &network{nodes: map[string]node{"n1": ours, "n2": ours}}
+		token := func(context.Context) (string, error) { return "a.b.c", nil }
+		kv, err := connect(t, client.Config{Endpoints: []string{"https://n1", "https://n2"}, Transport: n, LoginToken: token})
+		if err != nil {
+			t.Fatal(err)
+		}
+		lease, err := kv.Lock(t.Context(), "k", client.LockOptions{TTL: server.ttl})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer lease.Release(t.Context())
+		n.set("n1", inStore("other", refusing(wire.CodeUnauthenticated)))
+		<-time.After(3 * server.ttl)
+		if err := context.Cause(lease.Context()); err != nil || logins.Load() != 1 {
+			t.Errorf("got %v after %d logins, want the lease and one login", err, logins.Load())
 		}
 	})
 }

@@ -201,6 +201,11 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 	}
 	a := &Answer{Status: response.StatusCode, Header: response.Header, Sent: sent, endpoint: endpoint}
 	if a.Status == http.StatusUnauthorized {
+		if differentStores(c.endpoints.ownStore(), a.Header.Get(wire.HeaderStore)) { // it can't judge the credential
+			if err := c.checkSender(op, endpoint, response); err != nil {
+				return nil, err
+			}
+		}
 		// A proxy may have sent a first copy while the credential was still valid.
 		inDoubt := op.mutates() && (a.Header.Get(wire.HeaderOutcome) == string(wire.Unknown) ||
 			op.mayHideCopy(a.Header, &Problem{Code: wire.CodeUnauthenticated}))
