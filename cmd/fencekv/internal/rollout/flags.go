@@ -24,7 +24,7 @@ old values back with the same token and exits with 9. It also exits with 9 after
 fencekv rollout abort. In two cases it exits with 9 and undoes nothing: if this
 run has changed no keys, and if earlier failures keep consumers from testing the
 change. With FENCEKV_COMPAT=0.5, it undoes such an untested change.
-See docs/configure/rollouts.md for --stages and --repeat-trial.`
+See docs/reference/rollouts.md for --stages and --repeat-trial.`
 
 // Flags are the flags of apply --rollout.
 type Flags struct {
