@@ -37,7 +37,8 @@ func (id *Identity) decrypt(dir string, file *keyfile.Keys) (err error) {
 			"It was made without --encryption-key-file, but has never been part of a cluster. Empty it, and try again", dir)
 	case id.envelope == nil:
 		return fmt.Errorf("data directory %s is not encrypted, and only a new one can be\n"+
-			"Leave out --encryption-key-file. To encrypt a cluster, add a node with a key file and an empty directory, "+
+			"Leave out --encryption-key-file, and unset FENCEKV_ENCRYPTION_KEY_FILE. "+
+			"To encrypt a cluster, add a node with a key file and an empty directory, "+
 			"and then remove this one, as docs/setup/encryption.md shows", dir)
 	}
 	if id.keys, err = id.envelope.Open(file); err != nil {
