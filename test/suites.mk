@@ -35,8 +35,9 @@ platforms: ## compiles for macOS and Windows
 	GOOS=darwin $(QUICK_GO) build -gcflags='all=-N -l -dwarf=false' -o /dev/null ./cmd/fencekv # quicker without optimising
 	GOOS=windows $(QUICK_GO) build -gcflags='all=-N -l -dwarf=false' ./cmd/fencekv/... ./client/...
 
+# With an empty cache, most of the time goes into compiling the releases.
 compat: $(BUILT) ## this build against the data, programs and binaries of all releases, or with SHORT=1 the last; needs the Git history and the packages in .ci/run
-	$(PLAIN_TEST) ./test/compat ./test/compat/behavior -count=1 -timeout 40m $(if $(SHORT),-short) -args -releases
+	$(PLAIN_TEST) ./test/compat ./test/compat/behavior -count=1 $(if $(SHORT),-timeout 40m -short,-timeout 90m) -args -releases
 
 lint: ## shellcheck, flake8, mypy, ESLint, tsc, checkstyle and javac; fails if one is not installed
 	$(GO) run ./test/tools/lint scripts
