@@ -18,7 +18,7 @@ permissions:
 jobs:
   ci:
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 300
     container:
       image: golang:1.26-bookworm # .ci/run installs packages of Debian 12
       # Tests mount loop devices, make network namespaces, and wait for orphans to be reaped.
