@@ -51,6 +51,8 @@ var keptKinds = []keptKind{
 	{"trials", "0.7.0", writeTrials, useTrials},
 	{"origins", "0.7.0", writeCacheOrigins, useCacheOrigins},
 	{"dev", "0.7.0", writeDevDirectory, useDevDirectory},
+	{"targets", "0.8.0", writeTargets, useTargets},
+	{"stops", "0.8.0", writeStops, useStops},
 }
 
 func (k keptKind) archive(r Release) string { return r.file("kept-" + k.name + ".tar.zst") }

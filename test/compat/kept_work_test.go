@@ -93,31 +93,19 @@ func writeTrials(d *desk) {
 	d.fencekv("put", "prod/release", "1")
 	d.write("release.tmpl", `{{key "release"}}`)
 	d.write("prod.yaml", "release: 2")
-	consume := func(name string, healthy int64) *local.Process {
-		p := d.background(name, "render", "--watch", "--name", name, "--prefix", "prod/", "release.tmpl:"+name)
-		d.t.Cleanup(p.Kill)
-		harness.Await(d.t, "the consumer "+name, func() bool { return d.rolloutStatus().Counts.Healthy == healthy })
-		return p
-	}
-	canary := consume("a", 1)
-	consume("b", 2)
-	isOnTrial := func() bool {
-		s := d.rolloutStatus()
-		return s.Rollout != nil && d.read("a") == "2" && slices.ContainsFunc(s.Consumers, func(c wire.Consumer) bool {
-			return c.Name == "a" && c.State == wire.ConsumerHealthy
-		})
-	}
+	canary := d.renderRelease("a", 1)
+	d.renderRelease("b", 2)
 	killCanary := func() {
 		canary.Kill()
-		harness.Await(d.t, "the end of the canary", func() bool { return !isOnTrial() })
+		harness.Await(d.t, "the end of the canary", func() bool { return !d.isOnTrial() })
 		d.write("a", "")
 	}
 	pipeline := d.background("apply", "apply", "prod.yaml", "prod/", "--rollout", "--repeat-trial", "--stages", "1", "--bake", "1h")
 	defer pipeline.Kill()
-	harness.Await(d.t, "the first trial", isOnTrial)
+	harness.Await(d.t, "the first trial", d.isOnTrial)
 	killCanary()
 	check(d.t, canary.Start())
-	harness.Await(d.t, "the second trial", isOnTrial)
+	harness.Await(d.t, "the second trial", d.isOnTrial)
 	pipeline.Kill()
 	killCanary()
 	d.checkSecondEnd()

@@ -33,9 +33,11 @@ const releasedAlerts = `BackupOld CannotCommit CertificateEnding ChangeRefused C
 	JobOverdue JobRunsLong TwoClusters`
 
 // releasedPages are the pages in folders that releases name in their messages, packages and files for operators.
-const releasedPages = `configure/templates develop/databases develop/javascript develop/mysql develop/openapi
-	develop/other-stores develop/postgres develop/python operate/logs operate/monitoring reference/cli reference/errors
-	reference/routes setup/docker setup/encryption setup/endpoints setup/install setup/kubernetes setup/proxies`
+const releasedPages = `configure/exec-render configure/files configure/targets configure/templates develop/databases
+	develop/javascript develop/lock develop/mysql develop/openapi develop/other-stores develop/postgres develop/publish
+	develop/python how-to/cron operate/logs operate/monitoring operate/upgrade-older reference/cli reference/commands
+	reference/errors reference/limits reference/rollouts reference/routes reference/trees setup/docker setup/encryption
+	setup/endpoints setup/install setup/kubernetes setup/people setup/proxies`
 
 // If this fails, a released program or alert sends its users to a page that is gone. TestLinks checks
 // where the forwarding pages lead.
