@@ -14,42 +14,73 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// fakeTool prints how it was called, and fails if that matches $FAILING.
+// fakeTool prints how it was called. It fails if that matches $FAILING, and runs $ACTION if it matches $ACTING.
 const fakeTool = `#!/bin/sh
 case "${0##*/} $*" in
 dpkg-query*) printf ' %s=installed ' "$@" ;;
 "go env"*) ;;
+git*status*) cat changes ;;
+git*) cat commit ;;
 $FAILING) exit 1 ;;
+$ACTING) eval "$ACTION" ;;
 *) echo "called ${0##*/} $*" ;;
 esac
 `
 
-// runCI runs a copy of .ci/run with fake tools. It returns the output and the exit code.
-func runCI(t *testing.T, failing string, stages ...string) (string, int) {
-	t.Helper()
-	const prepare = `mkdir -p .ci bin test/kit/counterparts fencekv/node-pg/usr/share/nodejs/xtend
-		printf %s "$SCRIPT" >.ci/run
-		for tool in go strictgo make install npm mvn dpkg-query apt-get; do printf %s "$TOOL" >bin/$tool; done
-		chmod +x bin/*
-		cp bin/install test/kit/counterparts
-		exec bash .ci/run "$@"`
-	cmd := exec.Command("sh", append([]string{"-ec", prepare, "sh"}, stages...)...)
-	cmd.Dir = t.TempDir()
-	cmd.Env = []string{
-		"PATH=" + filepath.Join(cmd.Dir, "bin") + ":" + os.Getenv("PATH"), "XDG_CACHE_HOME=" + cmd.Dir,
-		"SCRIPT=" + contents(t, "../../.ci/run"), "TOOL=" + fakeTool, "FAILING=" + failing,
+// checkout is a directory with a copy of .ci, and fake tools.
+type checkout struct {
+	t   *testing.T
+	dir string
+}
+
+func newCheckout(t *testing.T) checkout {
+	c := checkout{t, t.TempDir()}
+	for _, name := range []string{".ci/run", ".ci/results.sh"} {
+		c.write(name, contents(t, "../../"+name))
 	}
+	for tool := range strings.FieldsSeq("go git strictgo make install npm mvn dpkg-query apt-get") {
+		c.write("bin/"+tool, fakeTool)
+	}
+	c.write("test/kit/counterparts/install", fakeTool)
+	c.write("test/kit/counterparts/matrix.txt", "# row\nbun a\ndeno a\ndeno b\n")
+	c.write("fencekv/node-pg/usr/share/nodejs/xtend/index.js", "")
+	c.write("commit", "first\n")
+	c.write("changes", "")
+	return c
+}
+
+func (c checkout) write(name, text string) {
+	c.t.Helper()
+	cmd := exec.Command("sh", "-ec", `mkdir -p "$(dirname "$0")"; cat >"$0"; chmod +x "$0"`, name) // no fork inherits the open file
+	cmd.Dir, cmd.Stdin = c.dir, strings.NewReader(text)
+	if output, err := cmd.CombinedOutput(); err != nil {
+		c.t.Fatalf("%v: %s", err, output)
+	}
+}
+
+// run runs .ci/run with arguments and further variables. It returns the output and the exit code.
+func (c checkout) run(args string, variables ...string) (string, int) {
+	c.t.Helper()
+	cmd := exec.Command("sh", "-c", "RUNNER=$$ exec bash .ci/run "+args)
+	cmd.Dir = c.dir
+	cmd.Env = append(variables, "PATH="+filepath.Join(c.dir, "bin")+":"+os.Getenv("PATH"), "XDG_CACHE_HOME="+c.dir)
 	output, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil {
-		t.Fatal(err)
+		c.t.Fatal(err)
 	}
 	return string(output), cmd.ProcessState.ExitCode()
+}
+
+// runCI runs .ci/run in a new checkout.
+func runCI(t *testing.T, failing string, stages ...string) (string, int) {
+	t.Helper()
+	return newCheckout(t).run(strings.Join(stages, " "), "FAILING="+failing)
 }
 
 // stagesThat returns the stages that have this result in the summary.
 func stagesThat(result, output string) string {
 	var names []string
-	for _, match := range regexp.MustCompile(`(?m)^(\S+) +`+result+` +\d+:\d\d$`).FindAllStringSubmatch(output, -1) {
+	for _, match := range regexp.MustCompile(`(?m)^(\S+) +`+result+` +\d+:\d\d +\d+:\d\d$`).FindAllStringSubmatch(output, -1) {
 		names = append(names, match[1])
 	}
 	return strings.Join(names, " ")
@@ -79,7 +110,7 @@ func TestStagesOfCI(t *testing.T) {
 func TestQuickAndFullCI(t *testing.T) {
 	for form, want := range map[string]struct{ stages, race, short string }{
 		"":     {"packages build test test-long races system ui sql modules compat check lint chart", "", "1"},
-		"full": {"packages build test test-long system ui sql modules compat conformance deploy proxies soak matrix check lint chart platforms planted yaml explore rollouts", "1", ""},
+		"full": {"packages build test test-long system ui sql modules compat conformance deploy proxies soak matrix/bun matrix/deno check lint chart platforms planted yaml explore rollouts", "1", ""},
 	} {
 		output, _ := runCI(t, "nothing", strings.Fields(form)...)
 		if diff := cmp.Diff(want.stages, stagesThat("passed", output)); diff != "" {
@@ -117,5 +148,66 @@ func TestChosenStagesOfCI(t *testing.T) {
 	}
 	if output, code := runCI(t, "nothing", "sql", "tset"); code != 2 || strings.Contains(output, "called") {
 		t.Errorf("a misspelled stage: exit code %d\n%s", code, output)
+	}
+}
+
+// If this fails, a full run that was stopped must begin again, or a commit passes with the results of other files.
+func TestResumeCI(t *testing.T) {
+	c := newCheckout(t)
+	expect := func(step, output string, code, wantCode int, wantPassed string, texts ...string) {
+		t.Helper()
+		if got := stagesThat("passed", output); got != wantPassed || code != wantCode {
+			t.Fatalf("%s: exit code %d after running %q, want %d and %q:\n%s", step, code, got, wantCode, wantPassed, output)
+		}
+		for _, text := range texts {
+			if !strings.Contains(output, text) {
+				t.Fatalf("%s: the output lacks %q:\n%s", step, text, output)
+			}
+		}
+	}
+	const stages = "full sql ui matrix lint"
+
+	output, code := c.run(stages, "FAILING=*NAME=ui*", "ACTING=*ROW=deno", "ACTION=kill $RUNNER; exec sleep 600")
+	expect("a stopped run", output, code, 1, "packages build sql matrix/bun", "== ui: FAILED")
+	if got := stagesThat("unfinished", output); got != "matrix/deno lint" {
+		t.Errorf("the unfinished stages are %q:\n%s", got, output)
+	}
+	if log := contents(t, c.dir+"/bin/ci/first/full/matrix/bun/1/log"); log != "called make suite NAME=matrix ROW=bun\n" {
+		t.Errorf("the saved log of a row is %q", log)
+	}
+
+	output, code = c.run(stages+" --resume", "ACTING=*NAME=lint", "ACTION=echo M file >changes")
+	expect("its rest", output, code, 0, "packages build ui matrix/deno", "ui, see bin/ci/first/full/ui/1/log", "the source has changed")
+	output, code = c.run(stages + " --resume")
+	expect("with changed files", output, code, 2, "", "needs a clean tree")
+
+	c.write("changes", "")
+	output, code = c.run(stages + " --resume")
+	expect("after the change is undone", output, code, 0, "packages build lint", "ui, see bin/ci/first/full/ui/1/log")
+	output, code = c.run("sql --resume")
+	expect("the quick form", output, code, 0, "packages build sql")
+
+	output, code = c.run("full sql ui", "FAILING=*NAME=sql")
+	expect("a plain run", output, code, 1, "packages build ui")
+	output, code = c.run(stages + " --resume")
+	expect("after a pass and then a failure", output, code, 0, "packages build sql")
+
+	c.write("commit", "second\n")
+	output, code = c.run("full ui --resume")
+	expect("another commit", output, code, 0, "packages build ui")
+}
+
+// If this fails, CI hides that tests ran again, or where its time goes.
+func TestSummaryOfCI(t *testing.T) {
+	output, _ := newCheckout(t).run("sql ui", "ACTING=make suite*", `ACTION=
+		echo "TestA: a stall" >>"$FENCEKV_TEST_REPEATS"
+		printf '9 pkg TestShort\n%s pkg Test%s\n' "${#2}0" "$2" >>"$FENCEKV_TEST_TIMES"`)
+	for _, want := range []string{
+		"had stalled: 2\n  TestA: a stall\n  TestA: a stall\n",
+		"tests:\n   80 s  pkg TestNAME=sql\n   70 s  pkg TestNAME=ui\n    9 s  pkg TestShort\n",
+	} {
+		if !strings.Contains(output, want) {
+			t.Errorf("the output lacks %q:\n%s", want, output)
+		}
 	}
 }

@@ -8,11 +8,13 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
 // event is a line of go test -json. See go doc test2json.
 type event struct {
 	Action, Package, Test, Output string
+	Elapsed                       float64 // seconds
 }
 
 // progress matches the lines that only -v prints about tests that don't fail.
@@ -24,8 +26,12 @@ type transcript struct {
 	lines map[string][]string // by test
 }
 
-// printEvents prints what go test would print without -json, and returns the tests that skipped.
-func printEvents(out io.Writer, events io.Reader, verbose bool) (skips []skip, err error) {
+// slowTest is the time from which a test is worth a line in the file of times.
+const slowTest = 2 * time.Second
+
+// printEvents prints what go test would print without -json, and returns the tests that skipped. It writes
+// a line to times for each slow test.
+func printEvents(out, times io.Writer, events io.Reader, verbose bool) (skips []skip, err error) {
 	packages := map[string]*transcript{}
 	for input := bufio.NewReader(events); err == nil; {
 		var line []byte
@@ -42,6 +48,9 @@ func printEvents(out io.Writer, events io.Reader, verbose bool) (skips []skip, e
 		}
 		if packages[e.Package] == nil {
 			packages[e.Package] = &transcript{lines: map[string][]string{}}
+		}
+		if e.Test != "" && e.Elapsed >= slowTest.Seconds() {
+			fmt.Fprintf(times, "%.0f %s %s\n", e.Elapsed, strings.TrimPrefix(e.Package, module), e.Test)
 		}
 		t := packages[e.Package]
 		switch {

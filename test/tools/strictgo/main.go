@@ -1,5 +1,6 @@
 // Command strictgo is the go command for CI, which calls make with GO=bin/strictgo. It differs in one
-// way: go test fails if a test skips, unless skips.txt lists that test with that message.
+// way: go test fails if a test skips, unless skips.txt lists that test with that message. It also appends the
+// times of slow tests to the file that FENCEKV_TEST_TIMES names.
 package main
 
 import (
@@ -39,6 +40,11 @@ func run(args []string, list string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	times, err := os.OpenFile(cmp.Or(os.Getenv("FENCEKV_TEST_TIMES"), os.DevNull), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	if err != nil {
+		return err
+	}
+	defer times.Close()
 	cmd.Args = slices.Insert(cmd.Args, 2, "-json") // without it or -v, go test doesn't mention skips
 	events, err := cmd.StdoutPipe()
 	if err != nil {
@@ -47,7 +53,7 @@ func run(args []string, list string, out io.Writer) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	skips, readErr := printEvents(out, events, slices.Contains(args, "-v"))
+	skips, readErr := printEvents(out, times, events, slices.Contains(args, "-v"))
 	err = cmp.Or(cmd.Wait(), readErr)
 	if unlisted := slices.DeleteFunc(skips, allowed.has); len(unlisted) > 0 {
 		return unlistedError(unlisted)

@@ -118,3 +118,18 @@ func TestList(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+// If this fails, the summary of CI doesn't name the slowest tests.
+func TestTimes(t *testing.T) {
+	const events = `{"Action":"pass","Package":"` + module + `a","Test":"TestQuick","Elapsed":0.1}
+{"Action":"fail","Package":"` + module + `a","Test":"TestSlow/case","Elapsed":12.2}
+{"Action":"fail","Package":"` + module + `a","Elapsed":13}
+`
+	var out, times strings.Builder
+	if _, err := printEvents(&out, &times, strings.NewReader(events), false); err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff("12 a TestSlow/case\n", times.String()); diff != "" {
+		t.Error(diff)
+	}
+}
