@@ -32,6 +32,9 @@ const (
 	maxOwed = 10 * maxPause
 	// maxOverdue limits how many overdue turns are under way, and so how long Raft can wait behind them.
 	maxOverdue = 20 * maxPause
+	// signingShare says that overdue turns may sign for one part in so many of a processor's time.
+	// The rest of a handshake costs about as much at the full floor.
+	signingShare = 20
 )
 
 var (
@@ -47,13 +50,14 @@ var (
 // After each turn the processor gives way to other work, see pause. handshakeQueue says whose turn is next.
 //
 // On a saturated node, a turn and its pause also wait behind every request that is ready to run. So the clock keeps
-// a floor: while hellos wait, a turn begins in each interval, even if no processor is idle.
+// a floor: while hellos wait, a turn begins in each interval, even if no processor is idle. See interval.
 type handshakes struct {
 	// Replace these before the first turn.
-	onOverload func()                    // a client has waited long, and in vain
-	yield      func(limit time.Duration) // socket.Yield
-	cpuTime    func() time.Duration      // of the process
-	interval   time.Duration
+	onOverload  func()                    // a client has waited long, and in vain
+	yield       func(limit time.Duration) // socket.Yield
+	cpuTime     func() time.Duration      // of the process
+	signingTime func() time.Duration      // of the present certificate
+	processors  int
 
 	results *prometheus.CounterVec
 
@@ -74,7 +78,7 @@ type turn struct {
 func newHandshakes() *handshakes {
 	h := &handshakes{
 		onOverload: func() {}, yield: socket.Yield, cpuTime: platform.CPUTime, idle: runtime.GOMAXPROCS(0),
-		interval: maxPause / time.Duration(runtime.GOMAXPROCS(0)),
+		signingTime: func() time.Duration { return 0 }, processors: runtime.GOMAXPROCS(0),
 		results: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "fencekv_handshakes_total", Help: "TLS handshakes of clients that the node has begun, or has dropped because the client had left or waited too long.",
 		}, []string{"result"}),
@@ -170,8 +174,9 @@ func (h *handshakes) pause(stalled time.Duration) {
 
 // startTurns gives the idle processors to waiting hellos, and begins the turns that are overdue. It needs h.mu.
 func (h *handshakes) startTurns() {
-	now := time.Now()
-	for h.queue.waiting > 0 && -h.idle < int(maxOverdue/h.interval) {
+	now, interval := time.Now(), h.interval()
+	mostOverdue := max(int(maxOverdue/interval), 1)
+	for h.queue.waiting > 0 && -h.idle < mostOverdue {
 		overdue := now.Sub(h.due)
 		if h.idle <= 0 && overdue < 0 {
 			h.startTurnsAfter(-overdue)
@@ -183,11 +188,17 @@ func (h *handshakes) startTurns() {
 			continue
 		}
 		h.idle--
-		h.due = now.Add(h.interval - min(max(overdue, 0), maxOverdue))
+		h.due = now.Add(interval - min(max(overdue, 0), maxOverdue))
 		h.queue.serve(w)
 		h.results.WithLabelValues("begun").Inc()
 		w.decided <- nil
 	}
+}
+
+// interval returns the longest time between two turns while hellos wait. Overdue turns take their time from Raft and
+// from renewals, so they are rarer with a key that signs slowly, such as one of RSA.
+func (h *handshakes) interval() time.Duration {
+	return max(maxPause, signingShare*h.signingTime()) / time.Duration(h.processors)
 }
 
 // startTurnsAfter sets the alarm. It needs h.mu.

@@ -33,7 +33,7 @@ type handshakeWorld struct {
 // newHandshakeWorld returns an idle node. On a busy one, other work is always ready to run.
 func newHandshakeWorld(processors int, busy bool) *handshakeWorld {
 	w := &handshakeWorld{handshakes: newHandshakes()}
-	w.idle, w.interval = processors, maxPause/time.Duration(processors)
+	w.idle, w.processors = processors, processors
 	w.onOverload = func() { w.overloads.Add(1) }
 	w.cpuTime = func() time.Duration { return time.Duration(w.computed.Load()) }
 	w.yield = func(limit time.Duration) {
@@ -51,8 +51,9 @@ func (w *handshakeWorld) connect(from origin, timeout time.Duration) bool {
 	if err != nil {
 		return false
 	}
-	time.Sleep(handshakeCost + w.stall)
-	w.computed.Add(int64(handshakeCost))
+	cost := handshakeCost + w.signingTime()
+	time.Sleep(cost + w.stall)
+	w.computed.Add(int64(cost))
 	w.end(turn)
 	return !time.Now().After(leaves)
 }
@@ -132,6 +133,34 @@ func TestHandshakesKeepTheirFloor(t *testing.T) {
 		stop()
 		time.Sleep(runQueue)
 	})
+}
+
+// If this fails, the handshakes of an RSA key take the processors from renewals, or a busy node makes none at all.
+func TestFloorFollowsTheCostOfSigning(t *testing.T) {
+	const seconds = 5
+	for _, c := range []struct {
+		name    string
+		signing time.Duration
+		want    int64 // handshakes in that time
+	}{
+		{"ECDSA on a slow machine", 300 * time.Microsecond, 1000},
+		{"RSA with 2,048 bits", 2 * time.Millisecond, 250},
+		{"RSA with 4,096 bits", 10 * time.Millisecond, 50},
+		{"slower than all overdue turns may be", 100 * time.Millisecond, 5},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newHandshakeWorld(2, true)
+			w.signingTime = func() time.Duration { return c.signing }
+			w.idle = 0 // other work never lets a pause end, so each turn is an overdue one
+			served, stop := w.flood(3*time.Millisecond, time.Minute, func(int) origin { return host(0) })
+			defer time.Sleep(time.Second)
+			defer stop()
+			time.Sleep(seconds * time.Second)
+			if got := served.Load(); got < c.want-1 || got > c.want+1 {
+				t.Errorf("%s: %d handshakes in %d seconds, want %d", c.name, got, seconds, c.want)
+			}
+		})
+	}
 }
 
 // If this fails, handshakes pile up in front of Raft on a node that can't afford their floor.

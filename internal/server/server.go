@@ -219,6 +219,7 @@ func (s *Server) serve(listener *boundedListener) {
 		go func() { s.served <- s.http.Serve(listener) }()
 		return
 	}
+	listener.handshakes.signingTime = s.certificates.signingTime
 	s.http.TLSConfig = limitingHandshakes(s.certificates.serverConfig())
 	s.http.Handler = s.certificates.forgetUntrusted(s.http.Handler)
 	usual := s.http.ConnContext

@@ -39,6 +39,7 @@ type certificate struct {
 	content *certs.Content
 	config  *tls.Config
 	cas     map[string]*trust // those that clients' certificates may come from, as they are encoded
+	signing time.Duration     // what its key needs for one signature
 }
 
 // trust lasts until its CA is removed from the file.
@@ -51,6 +52,9 @@ func loadCertificates(files certs.Files, url string, log hclog.Logger) (*certifi
 	c := &certificates{files: files, url: url, log: log.With("file", files.Cert)}
 	return c, c.load()
 }
+
+// signingTime returns the processor time that the present key adds to each handshake.
+func (c *certificates) signingTime() time.Duration { return c.current.Load().signing }
 
 // load reads the files. On an error, the node keeps what it has.
 func (c *certificates) load() error {
@@ -67,6 +71,7 @@ func (c *certificates) load() error {
 		// no longer trusted would still work.
 		SessionTicketsDisabled: true,
 	}}
+	next.signing = measureSigning(content.Pair.PrivateKey)
 	if pool := content.Pool(); pool != nil {
 		next.config.ClientCAs, next.config.ClientAuth = pool, tls.VerifyClientCertIfGiven
 	}
