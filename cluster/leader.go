@@ -141,7 +141,7 @@ func (l *leader) foundStore(r raftfix.Handle, term uint64) error {
 
 // firstStamp is the stamp of what a leader commits before it begins to lead. It doesn't move the clock.
 func (l *leader) firstStamp(term uint64) fsm.Stamp {
-	return fsm.Stamp{Term: term, WallMs: l.cfg.Wall().UnixMilli()}
+	return fsm.Stamp{Term: term, WallMs: l.proposer.wall().UnixMilli()}
 }
 
 func (l *leader) end() {

@@ -104,7 +104,7 @@ func newNode(cfg Config) *Node {
 	n.proposer = &proposer{
 		life: life, members: members, peers: peers, store: store,
 		disk: n.disk, rivals: n.rivals, succession: n.succession, durations: n.metrics.Proposals,
-		wall: cfg.Wall, pace: new(lifetime.Pace), log: log, queue: newProposalQueue(maxPending, maxPendingBytes),
+		wall: n.stampTime, pace: new(lifetime.Pace), log: log, queue: newProposalQueue(maxPending, maxPendingBytes),
 	}
 	n.reader = &reader{
 		life: life, members: members, peers: peers, store: store, entries: cfg.Stores.Log,
@@ -135,7 +135,7 @@ func newNode(cfg Config) *Node {
 	n.comparer = &duties.Comparer{Members: members, Peers: peers, Store: store, TryCommit: n.proposer.tryCommit, Heartbeat: heartbeat, Log: log}
 	expirer := &duties.Expirer{
 		Members: members, Peers: peers, Store: store, TryCommit: n.proposer.tryCommit,
-		Wall: cfg.Wall, Log: log, Troubles: n.troubles,
+		Wall: cfg.Wall, StampTime: n.stampTime, Log: log, Troubles: n.troubles,
 	}
 	n.continuity = &duties.Continuity{
 		Life: life, Members: members, Peers: peers, Store: store, Witness: func() bool { return n.Age() != UnknownAge },

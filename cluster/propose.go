@@ -27,8 +27,8 @@ type proposer struct {
 	disk       *diskGuard
 	rivals     *discovery.Rivals
 	succession *succession
-	pace       *lifetime.Pace // of the way to a majority
-	wall       func() time.Time
+	pace       *lifetime.Pace   // of the way to a majority
+	wall       func() time.Time // see Node.stampTime
 	log        hclog.Logger
 	durations  prometheus.Histogram
 

@@ -66,3 +66,14 @@ func (w *clockWatch) steps() ClockSteps {
 // AgreedTime returns the time of most voters, if they agree with each other and this node's wall clock is more than a
 // minute away. Check credentials by that time then.
 func (n *Node) AgreedTime() (agreed time.Time, isWrong bool) { return n.clocks.AgreedTime() }
+
+// stampTime returns the wall time for the entries that this node proposes. Credentials expire by it on all nodes,
+// so it is the agreed time if this node's clock is wrong.
+//
+// Epochs and the answers to other voters use the node's own clock. Otherwise one clock would count twice.
+func (n *Node) stampTime() time.Time {
+	if agreed, isWrong := n.AgreedTime(); isWrong {
+		return agreed
+	}
+	return n.cfg.Wall()
+}

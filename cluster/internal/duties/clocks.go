@@ -28,8 +28,9 @@ const (
 // Clocks limits the harm of one wrong wall clock, by which credentials would expire.
 //
 // A node's clock is wrong if most voters agree with each other, and none of them with it. The node then checks
-// credentials by their time. If it leads, it also hands over, because it stamps the log. Its successor is one of
-// those voters, so that has no reason to hand over again. A leader that finds no successor keeps serving.
+// credentials and stamps the log by their time. If it leads, it also hands over, because its next jump makes it forget
+// that time. Its successor is one of those voters, so that has no reason to hand over again. A leader that finds no
+// successor keeps serving.
 type Clocks struct {
 	Life     *lifetime.Lifetime
 	Members  *roster.Membership

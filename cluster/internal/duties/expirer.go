@@ -27,13 +27,15 @@ type Expirer struct {
 	Store     *machine.Store
 	TryCommit func(c *fsm.Command) bool
 	Wall      func() time.Time
+	StampTime func() time.Time // differs from Wall if the node knows that to be wrong
 	Log       hclog.Logger
 	Troubles  *trouble.Set
 }
 
 // RemoveExpired commits the end of credentials that have expired, if there are any.
 func (e *Expirer) RemoveExpired(ctx context.Context) {
-	by := e.Wall().Add(-expireDelay).UnixMilli()
+	// A removal is final, so both clocks must allow it.
+	by := min(e.Wall().UnixMilli(), e.StampTime().UnixMilli()) - expireDelay.Milliseconds()
 	due := false
 	for c := range e.Store.State().Credentials() {
 		due = due || c.HasExpired(by)
