@@ -34,7 +34,7 @@ type Result struct {
 
 // Batch makes up to MaxBatch independent puts and deletes, many at a time. Unlike with Txn, a refused
 // operation does not keep the others out. Operations on the same key run in order. Fence and Reason
-// apply to all of them.
+// apply to all of them. Fence(0) sends no token. For IfUnchanged you need a Txn.
 //
 // The results are in the order of ops. Batch retries until the store has decided on all operations,
 // and runs none twice. It may take a minute longer than Config.Timeout. If it returns an
@@ -103,6 +103,8 @@ func newBatch(ops []Op, opts *writeOptions) (Call, error) {
 	switch {
 	case opts.condition != (Condition{}) || opts.contentType != "" || opts.sequence != 0:
 		return Call{}, errors.New("client: a Batch does not accept If, ContentType or Sequence; set conditions and content types in its operations")
+	case len(opts.unchanged) > 0:
+		return Call{}, errUnchanged
 	case len(opts.tokens) > 1:
 		return Call{}, errors.New("client: only a Txn accepts several tokens")
 	case len(ops) > MaxBatch:

@@ -109,10 +109,13 @@ func (c *Client) readDiff(ctx context.Context, q url.Values) (*Diff, error) {
 
 // IfUnchanged makes a Txn or Rollback succeed only if no key under prefix was written or deleted after
 // the revision since, such as [Tree.Revision]. Otherwise the call returns a [RevisionMismatchError].
-// The prefix must end in a slash. A Txn accepts up to 16 of them, and then needs no operation.
+// The prefix must end in a slash. A Txn accepts up to 16 of them, and then needs no operation. Other
+// calls refuse it, and send nothing.
 func IfUnchanged(prefix string, since uint64) WriteOption {
 	return func(o *writeOptions) { o.unchanged = append(o.unchanged, wire.Unchanged{Prefix: prefix, Since: since}) }
 }
+
+var errUnchanged = errors.New("client: IfUnchanged is only for Txn and Rollback")
 
 // IfConfigUnchanged is IfUnchanged without the keys that expire, see [TreeKey.Leased]. They still count
 // below cluster level 3, and nodes before 0.4.0 refuse a Txn with this option.
@@ -132,6 +135,7 @@ func AsRollback() WriteOption { return func(o *writeOptions) { o.rollback = true
 
 // Only makes a Rollback undo just the changes of some revisions, and keep all others. Pass 0 as its revision.
 // It returns a [RevisionMismatchError] if a later change has written one of their keys. Nodes before 0.5.0 refuse it.
+// A later Only replaces an earlier one, so pass all revisions at once.
 func Only(revisions ...uint64) WriteOption {
 	return func(o *writeOptions) { o.only = append([]uint64{}, revisions...) }
 }

@@ -36,6 +36,9 @@ func (c *Client) PutWithTTL(ctx context.Context, key string, value []byte, ttl t
 	if len(opts.tokens) > 0 || opts.sequence != 0 {
 		return nil, errors.New("client: PutWithTTL takes a new lease, and so neither Fence nor Sequence")
 	}
+	if len(opts.unchanged) > 0 {
+		return nil, errUnchanged
+	}
 	put := PutOp(key, value, opts.condition).wire()
 	op, err := newPost(wire.RouteAcquire+wire.KeyPath(key), wire.Acquire{
 		Holder: wire.TTLHolder, TTLMs: ttl.Milliseconds(), Replace: true,

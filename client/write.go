@@ -61,7 +61,7 @@ func Fence(token uint64) WriteOption {
 }
 
 // If makes a Put or Delete depend on the current state of the key. In a Txn, pass the condition to
-// PutOp, DeleteOp or CheckOp instead.
+// PutOp, DeleteOp or CheckOp instead. A call has one condition, so a later If replaces an earlier one.
 func If(c Condition) WriteOption { return func(o *writeOptions) { o.condition = c } }
 
 // ContentType stores a content type with the value of a Put, for example "application/json".
@@ -141,7 +141,7 @@ func write[T any](ctx context.Context, c *Client, op Call, options []WriteOption
 	case len(opts.tokens) > 1:
 		return nil, errors.New("client: only a Txn accepts several tokens")
 	case len(opts.unchanged) > 0:
-		return nil, errors.New("client: IfUnchanged is only for Txn and Rollback")
+		return nil, errUnchanged
 	case opts.only != nil:
 		return nil, errOnly
 	case opts.partOf != "" || opts.rollback:
