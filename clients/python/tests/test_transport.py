@@ -118,6 +118,44 @@ class Requests(unittest.TestCase):
         self.assertIsInstance(response.headers, Headers)
         self.assertEqual(response.read(), b"ok")
 
+    def test_wrapper_that_sends_in_getresponse(self) -> None:
+        """VCR.py does that, because it first looks for the whole request in its cassette."""
+        real = http.client.HTTPConnection
+        real_request, real_getresponse = real.request, real.getresponse
+
+        def getresponse(connection: http.client.HTTPConnection) -> http.client.HTTPResponse:
+            real_request(connection, *request.call_args.args)
+            return real_getresponse(connection)
+
+        self.far.sendall(OK)
+        with mock.patch.object(real, "request") as request:
+            with mock.patch.object(real, "getresponse", getresponse):
+                self.assertEqual(self.connection.send("PUT", "/", {}, b"value").read(), b"ok")
+        self.connection.close()
+        self.assertRegex(self.far.recv(1000), rb"(?s)^PUT / .*\r\n\r\nvalue$")
+
+    def test_http_client_never_dials(self) -> None:
+        """It would send the secret without TLS. VCR.py hides that a connection has ended."""
+        self.far.sendall(OK.replace(b"OK", b"OK\r\nConnection: close"))
+        self.connection.send("GET", "/", {}, None).read()
+        with mock.patch("http.client.HTTPConnection.connect", side_effect=AssertionError("dialed")):
+            self.assertRaises(http.client.NotConnected, self.connection.send, "GET", "/", {}, None)
+
+    def test_socket_of_a_mock_library_is_interrupted(self) -> None:
+        """HTTPretty and Mocket replace the class with one that only forwards some attributes."""
+
+        class Replacement:
+            def __getattr__(_, name: str) -> Any:
+                return getattr(near, name)
+
+        near, far = socket.socketpair()
+        with near, far, mock.patch("socket.socket", Replacement):
+            endpoint = self.connection.endpoint
+            connection = Connection(endpoint, Lane.WAIT, socket.socket(), None, 0)
+            connection.interrupt()
+            far.settimeout(PATIENCE)
+            self.assertEqual(far.recv(1), b"")
+
     def test_header_of_two_lines_is_refused(self) -> None:
         with self.assertRaises(ValueError):
             self.connection.send("GET", "/", {"Via": "a\r\nFence-Token: 1"}, None)

@@ -60,8 +60,10 @@ def shut_down(sock: socket.socket) -> None:
     """Wake the thread that uses sock. SSLSocket.shutdown would switch the encryption off."""
     if hasattr(socket.socket, "shutdown"):
         socket.socket.shutdown(sock, socket.SHUT_RDWR)
-    else:  # eventlet's class only wraps a socket
-        _socket.socket.shutdown(getattr(sock, "fd", sock), socket.SHUT_RDWR)
+    elif isinstance(inner := getattr(sock, "fd", sock), _socket.socket):
+        _socket.socket.shutdown(inner, socket.SHUT_RDWR)  # eventlet's class only wraps a socket
+    else:  # a library such as HTTPretty has replaced the socket with a mock
+        sock.shutdown(socket.SHUT_RDWR)
 
 
 def sleep(seconds: float) -> None:

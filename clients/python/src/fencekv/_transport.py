@@ -96,8 +96,10 @@ class _TimedSocket(io.RawIOBase):
     def flush_request(self) -> None:
         rest = memoryview(self._unsent)
         self._unsent = b""
-        while rest:
-            rest = rest[self._finish(partial(self._send, rest)) :]
+        # A node can refuse a large body and hang up before all of it is sent. Read its answer.
+        with suppress(ConnectionError, ssl.SSLError):
+            while rest:
+                rest = rest[self._finish(partial(self._send, rest)) :]
 
     def makefile(self, mode: str) -> io.BufferedReader:
         return io.BufferedReader(self)
@@ -106,6 +108,8 @@ class _TimedSocket(io.RawIOBase):
         return True
 
     def readinto(self, buffer: Any) -> int:
+        if self._unsent:  # a wrapper such as VCR.py sends the request only in getresponse
+            self.flush_request()
         while True:
             try:
                 return self._finish(partial(self._receive, buffer))
@@ -162,6 +166,7 @@ class Connection:
         self._timed = _TimedSocket(sock)
         self._http = http.client.HTTPConnection(endpoint.host, endpoint.port)
         self._http.sock = cast(socket.socket, self._timed)
+        self._http.auto_open = 0  # its own connection would have no TLS and no deadline
         self._http.response_class = Response
 
     def set_deadline(self, deadline: float, extensions: Iterable[float] = ()) -> None:
@@ -172,10 +177,8 @@ class Connection:
         self, method: str, target: str, headers: dict[str, Any], body: bytes | None
     ) -> http.client.HTTPResponse:
         self._used = time.monotonic()
-        # A node can refuse a large body and hang up before all of it is sent. Read its answer.
-        with suppress(ConnectionError, ssl.SSLError):
-            self._http.request(method, target, body, headers)
-            self._timed.flush_request()
+        self._http.request(method, target, body, headers)
+        self._timed.flush_request()
         return self.receive()
 
     def receive(self) -> http.client.HTTPResponse:
