@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Iterable, Mapping
+from numbers import Number
 from typing import Any
 
 from ._call import Call, without_none
 from ._caller import Caller
-from ._types import Check, Delete, Put, Receipt, Request
+from ._types import Check, Delete, Put, Receipt, Request, Tree
 
 
 class Writer:
@@ -72,7 +73,7 @@ class Writer:
             tokens: The fencing tokens of the locks that cover the keys. A lease adds its own.
             unchanged: Prefixes, each with a revision after which no key under it may have changed.
         """
-        trees = [{"prefix": prefix, "since": since} for prefix, since in (unchanged or {}).items()]
+        trees = _encode_unchanged(unchanged)
         body = {
             "resource": scope,
             "tokens": self._tokens(tokens),
@@ -104,6 +105,9 @@ class Writer:
         return self._write(call, reason)
 
     def _tokens(self, others: Iterable[int]) -> list[int] | None:
+        # The node refuses the characters of other text, but would see nothing of an empty one.
+        if isinstance(others, (str, bytes, Tree)) and not others:
+            raise TypeError(f"tokens can't be an empty {type(others).__name__}\nPass [token].")
         return [t for t in dict.fromkeys((self._token, *others)) if t is not None] or None
 
     def _conditions(self, token: int | None, if_revision: int | None) -> dict[str, Any]:
@@ -116,6 +120,14 @@ class Writer:
         call.headers["Change-Reason"] = reason or None
         receipt = self._caller.run(call).json()
         return Receipt(receipt["revision"], receipt["replayed"])
+
+
+def _encode_unchanged(unchanged: Mapping[str, int] | None) -> list[dict[str, Any]]:
+    # Revision 0, empty text and an empty Tree are false, but they don't mean "no condition".
+    if isinstance(unchanged, (Number, str, bytes, Tree)) and unchanged is not False:
+        kind = type(unchanged).__name__
+        raise TypeError(f"unchanged can't be of type {kind}\nPass {{prefix: revision}}.")
+    return [{"prefix": prefix, "since": since} for prefix, since in (unchanged or {}).items()]
 
 
 def _encode_op(op: Put | Delete | Check) -> dict[str, Any]:
