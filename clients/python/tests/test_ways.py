@@ -29,8 +29,9 @@ NODE = "200 OK\r\nFencekv-Node: n1"
 PROXY = "502 Bad Gateway"
 OVERDUE = 2
 TIMEOUT = 100  # of a try
-FAILED = socket.gaierror(socket.EAI_AGAIN, "the server has failed")
-DELETED = socket.gaierror(socket.EAI_NONAME, "no such name")
+# Each system and language has its own words, so only the code may tell these apart.
+FAILED = socket.gaierror(socket.EAI_AGAIN, "the lookup has failed")
+DELETED = socket.gaierror(socket.EAI_NONAME, "the lookup has failed")
 OLD, NEW = ["127.0.0.1"], ["127.0.0.2"]
 
 

@@ -131,15 +131,18 @@ class Registration:
 
     def _call(self, connect: Callable[[], Any], function: str) -> Any:
         """Call a function of the guard until the database has decided. It can safely run twice."""
+        warnings: list[str] = []
         for attempt in range(1, _TRIES + 1):
             try:
                 with closing(connect()) as connection:
-                    warnings = _collect_notices(connection)
+                    notices = _collect_notices(connection)
                     result = self._execute(connection, function, self._lease.token)
-                    warnings.clear()
+                    # The last try may have mistaken a translated LOG for a warning.
+                    label = _ask_warning_label(connection, notices) if warnings else ""
+                    notices.clear()
                     connection.commit()
                     # A warning is the only sign that the wait for a standby was cancelled.
-                    if any(not text.startswith(("LOG", "DEBUG")) for text in warnings):
+                    if warnings := [text for text in notices if _may_be_warning(text, label)]:
                         raise connection.OperationalError(f"unconfirmed commit: {warnings[0]}")
                     return result
             except Exception as error:
@@ -267,6 +270,17 @@ def _collect_notices(connection: Any) -> list[str]:
             lambda notice: notices.append(f"{notice.severity}: {notice.message_primary}")
         )
     return notices
+
+
+def _ask_warning_label(connection: Any, notices: list[str]) -> str:
+    """Return the server's word for WARNING, or "". The notices of psycopg2 have only their text."""
+    notices.clear()
+    connection.cursor().execute("DO $$BEGIN RAISE WARNING 'fencekv tests how this looks'; END$$")
+    return notices[-1].partition(":")[0] if notices else ""
+
+
+def _may_be_warning(notice: str, label: str) -> bool:
+    return notice.startswith(label) if label else not notice.startswith(("LOG", "DEBUG"))
 
 
 def _sqlstate(error: BaseException) -> str:
