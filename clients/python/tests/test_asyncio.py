@@ -8,6 +8,7 @@ import time
 import unittest
 from collections.abc import Callable
 from typing import Any
+from unittest import mock
 
 import fencekv
 from support import PATIENCE, Remote, fault, http, shared_cluster, wait_for
@@ -112,6 +113,27 @@ class Asyncio(unittest.IsolatedAsyncioTestCase):
             await asyncio.sleep(0)
         task.cancel()
         await asyncio.wait([task])
+        await until(lambda: not self.lock_state()[0])
+
+    async def test_only_a_second_cancel_cuts_the_release_short(self) -> None:
+        self.fault("hold-request", RELEASE)
+        holds = asyncio.Event()
+
+        async def hold() -> None:
+            async with self.kv.lock(self.key, ttl=LONG) as lease:
+                holds.set()
+                await lease.sleep()
+
+        task = asyncio.create_task(hold())
+        await holds.wait()
+        with mock.patch("fencekv._jobs._CLEANUP_TIMEOUT", 0):
+            task.cancel()
+            await until(lambda: self.requests(RELEASE))
+            self.assertFalse(task.done(), "the task has not waited for its release")
+            task.cancel()
+            await asyncio.wait([task])
+        self.assertEqual(self.lock_state(), (True, 0))
+        self.gate.do("release")
         await until(lambda: not self.lock_state()[0])
 
     async def test_exit_with_a_holder_and_a_waiter(self) -> None:

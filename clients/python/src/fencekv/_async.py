@@ -348,8 +348,9 @@ class AsyncClient:
         async with kv.lock("app/report", wait=60) as lease:
             await lease.put("app/report", await make_report())
 
-    A cancelled task leaves the queue of a lock, or gives the lock back. A cancelled write is not
-    tried again, and its outcome is unknown.
+    A cancelled task leaves the queue of a lock, or gives the lock back. In an outage, it waits up
+    to 5 s for the first, and up to timeout for the second. A cancelled write is not tried again,
+    and its outcome is unknown.
     """
 
     def __init__(self, endpoints: str | Iterable[str] | None = None, **options: Any) -> None:

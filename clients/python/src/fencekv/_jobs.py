@@ -14,7 +14,7 @@ from . import _fork
 
 _T = TypeVar("_T")
 
-_CLEANUP_TIMEOUT = 5  # the longest that a cancelled task waits; the thread continues after that
+_CLEANUP_TIMEOUT = 5  # how long a cancelled wait for a job lingers; the thread continues after that
 
 
 class Job(Generic[_T]):
