@@ -20,6 +20,7 @@ import (
 // TestBitFlips flips one bit in a file of a stopped node, and starts the node. If this fails, the
 // node serves a wrong value, or refuses to start without a word about which file is damaged.
 func TestBitFlips(t *testing.T) {
+	t.Parallel()
 	c := harness.StartProtected(t, 3, "--snapshot-entries", "100", "--snapshot-interval", "20ms")
 	want := fill(t, c)
 	for what, pattern := range map[string]string{ // below the data directory

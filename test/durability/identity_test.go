@@ -26,6 +26,7 @@ func TestIdentities(t *testing.T) {
 	copied := report.drill(t, "a copied data directory")
 	foreign := report.drill(t, "a node of another cluster")
 	strangers := report.drill(t, "strangers at Raft's port")
+	t.Parallel()
 	for range *rounds {
 		c, book := harness.StartProtected(t, 3), &ledger{}
 		for count, drill := range map[*row]func(*testing.T, *harness.Cluster){
@@ -99,6 +100,7 @@ func startOn(c *harness.Cluster, name, dir string) *harness.Node {
 // machine again. The old one must stop for good, and nothing may be lost.
 func TestOldMachine(t *testing.T) {
 	count := report.drill(t, "a moved node whose old machine starts again")
+	t.Parallel()
 	for range *rounds {
 		count.rounds++
 		c, book := harness.StartProtected(t, 3), &ledger{}

@@ -15,6 +15,7 @@ import (
 // normal restart loses writes, or some take effect twice.
 func TestRollingRestart(t *testing.T) {
 	count := report.drill(t, "rolling restart under load")
+	t.Parallel()
 	c, book := harness.StartProtected(t, 3), &ledger{}
 	for round := range *rounds {
 		count.rounds++
@@ -34,6 +35,7 @@ func TestRollingRestart(t *testing.T) {
 // write may be lost. Each removed node must stop and say why.
 func TestGrowAndShrink(t *testing.T) {
 	count := report.drill(t, "3 to 5 to 3 nodes under load")
+	t.Parallel()
 	c, book := harness.StartProtected(t, 3), &ledger{}
 	for round := range *rounds {
 		count.rounds++
@@ -67,6 +69,7 @@ func TestGrowAndShrink(t *testing.T) {
 // another node is down.
 func TestReplaceNode(t *testing.T) {
 	count := report.drill(t, "a lost node replaced under load")
+	t.Parallel()
 	c, book := harness.StartProtected(t, 3), &ledger{}
 	for round := range *rounds {
 		count.rounds++
@@ -95,6 +98,7 @@ func TestReplaceNode(t *testing.T) {
 // find it there, and no write may be lost.
 func TestMovedNode(t *testing.T) {
 	count := report.drill(t, "nodes that change their addresses")
+	t.Parallel()
 	c, book := harness.StartProtected(t, 3), &ledger{}
 	for round := range *rounds {
 		count.rounds++
@@ -123,6 +127,7 @@ func TestMovedNode(t *testing.T) {
 // TestTransfer transfers leadership to one node after the other under load.
 func TestTransfer(t *testing.T) {
 	count := report.drill(t, "leadership handed round under load")
+	t.Parallel()
 	c, book := harness.StartProtected(t, 3), &ledger{}
 	for round := range *rounds {
 		count.rounds++
@@ -154,6 +159,7 @@ func transfer(t *testing.T, c *harness.Cluster, to *harness.Node) {
 // and must not disturb the others.
 func TestRemovedWhileDown(t *testing.T) {
 	count := report.drill(t, "a node removed while it was down")
+	t.Parallel()
 	for range *rounds {
 		count.rounds++
 		c, book := harness.StartProtected(t, 3), &ledger{}
@@ -172,6 +178,7 @@ func TestRemovedWhileDown(t *testing.T) {
 // If this fails, a member that was down while a node joined never follows that node as its leader.
 // The cluster then survives one failure less than its operator thinks.
 func TestLeaderJoinedWhileDown(t *testing.T) {
+	t.Parallel()
 	c := harness.StartProtected(t, 3)
 	old := c.Leader()
 	away := c.Others(old)[1] // not the first node, which transfer asks

@@ -11,6 +11,7 @@ import (
 
 // If this fails, a cluster with access control has no leader after it was moved to another network.
 func TestAllNodesMove(t *testing.T) {
+	t.Parallel()
 	c := harness.StartProtected(t, 3)
 	var peers []string
 	for _, n := range c.Nodes {

@@ -22,6 +22,7 @@ import (
 func TestRecover(t *testing.T) {
 	led := report.drill(t, "quorum lost, the leader recovered")
 	followed := report.drill(t, "quorum lost, a follower recovered")
+	t.Parallel()
 	for range *rounds {
 		recoverOne(t, led, func(c *harness.Cluster) *harness.Node { return c.Leader() })
 		recoverOne(t, followed, func(c *harness.Cluster) *harness.Node { return c.Others(c.Leader())[0] })

@@ -13,6 +13,7 @@ import (
 // If this fails, a worker of a lost site can write in the second one, with a token that was issued after
 // the replica had lost touch.
 func TestRecoverFromReplica(t *testing.T) {
+	t.Parallel()
 	c := harness.StartProtected(t, 1)
 	voter := c.Nodes[0]
 	replica := c.Add("r1", voter, "--role", "replica")

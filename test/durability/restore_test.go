@@ -21,6 +21,7 @@ func TestRestore(t *testing.T) {
 	running := report.drill(t, "restore into the running cluster")
 	fresh := report.drill(t, "restore into a fresh cluster")
 	again := report.drill(t, "restore into another from the same file")
+	t.Parallel()
 	for round := range *rounds {
 		l := &ledger{}
 		c := harness.StartProtected(t, 3)
@@ -67,6 +68,7 @@ func destroy(c *harness.Cluster) {
 // client got the answer that the restore took effect, it must be the new one.
 func TestRestoreThroughCrashes(t *testing.T) {
 	count := report.drill(t, "restore, follower down, leader killed")
+	t.Parallel()
 	c := harness.StartProtected(t, 3)
 	l := &ledger{}
 	i := l.take(t, c.Leader(), 10, 40)
