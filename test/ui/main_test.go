@@ -24,6 +24,10 @@ var browser context.Context
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
 func run(m *testing.M) int {
+	if err := isolateNetwork(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
 	// The repository's module builds the binary, so that it has the dependencies of a release.
 	if err := os.Chdir("../.."); err != nil {
 		fmt.Fprintln(os.Stderr, err)
