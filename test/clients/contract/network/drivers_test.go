@@ -40,11 +40,11 @@ var clientKinds = []clientKind{
 // driver is the process with all clients of one kind. doc.go describes its calls.
 type driver struct {
 	kind    clientKind
+	process *os.Process
 	stdin   io.Writer
 	lastID  atomic.Int64
 	results sync.Map // a channel for the ID of each open call
 	exited  chan struct{}
-	stalls  *stallMeter
 }
 
 func startDriver(t *testing.T, w *world, kind clientKind) *driver {
@@ -69,6 +69,7 @@ func startDriver(t *testing.T, w *world, kind clientKind) *driver {
 	stdout, err := cmd.StdoutPipe()
 	must(t, err)
 	must(t, cmd.Start())
+	d.process = cmd.Process
 	t.Cleanup(func() {
 		_ = cmd.Wait() // the end of the context has killed it
 		t.Logf("the driver has used %s of processor time", cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime())
@@ -79,12 +80,6 @@ func startDriver(t *testing.T, w *world, kind clientKind) *driver {
 	})
 	go d.readResults(stdout)
 	must(t, d.call(t.Context(), "-", "ping"))
-	d.stalls = startStallMeter(t.Context(), func() {
-		ctx, cancel := context.WithTimeout(t.Context(), changesWithin)
-		defer cancel()
-		_ = d.call(ctx, "-", "ping") // the cases report failures
-		_, _ = w.store.Put(ctx, "ping", nil)
-	})
 	return d
 }
 

@@ -20,12 +20,10 @@ import (
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/internal/ops/authority"
 	"github.com/fencekv/fencekv/test/kit/proxy"
+	"github.com/fencekv/fencekv/test/kit/stall"
 )
 
-var (
-	maxTrials = flag.Int("trials", 3, "how often a case may run if it fails while the machine stalls")
-	allBusy   = flag.Bool("busy", false, "run the busy case of every row")
-)
+var allBusy = flag.Bool("busy", false, "run the busy case of every row")
 
 // If this fails, a program loses its lock, or stops writing or getting changes, although its cluster is healthy.
 func TestFaultsOfNetworks(t *testing.T) { newWorld(t).run(t, clientKinds, allCases()) }
@@ -120,28 +118,25 @@ func (w *world) runClient(t *testing.T, kind clientKind, cases []testCase) {
 		if c.fault.plaintext && kind.protocol == http2 { // which needs TLS
 			continue
 		}
-		running.Go(func() { t.Run(c.String(), func(t *testing.T) { w.runCase(t, c, d, starts) }) })
+		running.Go(func() {
+			t.Run(c.String(), func(t *testing.T) {
+				<-starts
+				must(t, w.runCase(t, c, d))
+			})
+		})
 	}
 	running.Wait()
 }
 
 // runCase repeats a failed trial only if the machine has stalled, because the promise doesn't hold then.
-func (w *world) runCase(t *testing.T, c testCase, d *driver, starts <-chan time.Time) {
-	for trials := 1; ; trials++ {
-		<-starts
+func (w *world) runCase(t *testing.T, c testCase, d *driver) error {
+	return stall.Retry(t, excusingStall, func() error {
 		s := newSite(t, w, c, d.kind.protocol)
-		err := runTrial(c, s, d)
-		if err == nil {
-			return
+		if err := runTrial(c, s, d); err != nil {
+			return fmt.Errorf("%w\nThe requests that arrived:\n%s", err, s.requests())
 		}
-		stall := d.stalls.longest(s.began)
-		if stall < harmlessStall || trials >= *maxTrials {
-			t.Errorf("%v\nThe machine's longest stall was %s.", err, stall)
-			s.printHistory()
-			return
-		}
-		t.Logf("trying again, because the machine has stalled for %s: %v", stall, err)
-	}
+		return nil
+	})
 }
 
 func runTrial(c testCase, s *site, d *driver) error {

@@ -246,10 +246,10 @@ func (s *site) note(text string) {
 	s.history = append(s.history, fmt.Sprintf("%6.2f s  %s", time.Since(s.began).Seconds(), text))
 }
 
-func (s *site) printHistory() {
+func (s *site) requests() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.t.Logf("the requests that arrived:\n%s", strings.Join(s.history, "\n"))
+	return strings.Join(s.history, "\n")
 }
 
 func (s *site) close() {
