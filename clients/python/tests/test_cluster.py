@@ -1,6 +1,7 @@
 """If these fail, a program stops or loses its lock when one node does."""
 
 import fencekv
+from clocks import timeouts_stopped_until
 from support import PATIENCE, Remote, Story, fault, in_thread, problem, start_cluster, wait_for
 
 
@@ -73,14 +74,9 @@ class Cluster(Story):
 
     def test_no_leader_is_reported(self):
         """Go: TestNoLeaderIsReported."""
-        errors = []
-
-        def reaches_second_node():  # on a slow machine, the first one may take all the time
-            kv, leader = self.with_leader(timeout=1)
-            self.faults(problem("no_leader", 503, times=-1))
-            leader.do("faults", [fault("lose-request", times=-1)])
-            errors.append(self.raises(fencekv.UnavailableError, kv.get, "k"))
-            return leader.do("requests")
-
-        wait_for(reaches_second_node)
-        self.assertIn("no_leader", str(errors[-1]))
+        kv, leader = self.with_leader(timeout=1)
+        self.faults(problem("no_leader", 503, times=-1))
+        leader.do("faults", [fault("lose-request", times=-1)])
+        with timeouts_stopped_until(lambda: leader.do("requests")):
+            error = self.raises(fencekv.UnavailableError, kv.get, "k")
+        self.assertIn("no_leader", str(error))

@@ -12,6 +12,7 @@ from typing import Any
 from unittest import mock
 
 import fencekv
+from clocks import timeouts_stopped_until
 from fencekv._caller import Caller
 from support import PATIENCE, Remote, Story, fault, shared_cluster, wait_for
 
@@ -102,12 +103,8 @@ class Traffic(Story):
         dials = self.record_dials(self.gate)
         self.faults(fault("hold-answer", "GET /v1/config", times=-1))
         kv = fencekv.Client(self.gate.endpoints, timeout=0.3)
-
-        def gives_up_after_sending() -> bool:
+        with timeouts_stopped_until(lambda: any(r["status"] for r in self.requests("GET"))):
             self.raises(fencekv.UnavailableError, kv.config, self.key + "/")
-            return any(request["status"] for request in self.requests("GET"))
-
-        wait_for(gives_up_after_sending)
         self.faults()
         self.gate.do("release")
         wait_for(lambda: not works_in_background())
@@ -140,12 +137,8 @@ class Traffic(Story):
         self.patch("fencekv._way.Way.is_silent", lambda *_: False)  # so no copy pays a token
         node, options = self.start_slow_node()
         kv = fencekv.Client(node.endpoint, timeout=0.3, **options)
-
-        def gives_up_in_a_handshake() -> bool:
+        with timeouts_stopped_until(lambda: node.handshakes):
             self.raises(fencekv.UnavailableError, kv.get, self.key)
-            return bool(node.handshakes)
-
-        wait_for(gives_up_in_a_handshake)
         before = len(node.handshakes)
         errors: queue.SimpleQueue[fencekv.Error] = queue.SimpleQueue()
         with kv.register(self.key + "/", "a", on_error=errors.put) as registration:
