@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -12,11 +13,12 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/kit/stall"
 )
 
 // If this fails, access ls hides a node's certificate that expires soon, or depends on every node.
+// A node has one real second to respond, so no other test of this process runs meanwhile.
 func TestAccessListShowsNodeCertificates(t *testing.T) {
-	t.Parallel()
 	in := func(days int) int64 { return time.Now().AddDate(0, 0, days).UnixMilli() }
 	var members []wire.Member
 	var servers []*httptest.Server
@@ -41,21 +43,24 @@ func TestAccessListShowsNodeCertificates(t *testing.T) {
 	for _, s := range servers {
 		s.Start()
 	}
-	// On a busy machine, even n1 may answer too late.
+	// If the machine stalls, even n1 may answer too late.
 	list := func(want string, args ...string) (stdout, stderr string) {
 		t.Helper()
-		for began := time.Now(); time.Since(began) < patience/4; {
+		err := stall.Retry(t, stall.Noticeable, func() error {
 			var code int
 			code, stdout, stderr = runLine(t, nil, append([]string{"access", "ls", "--addr", servers[0].URL, "--timeout", "1h"}, args...)...)
 			if code != wire.ExitOK {
 				t.Fatalf("exit code %d: %s", code, stderr)
 			}
-			if regexp.MustCompile(want).MatchString(stdout) {
-				return stdout, stderr
+			if !regexp.MustCompile(want).MatchString(stdout) {
+				return fmt.Errorf("no %q in\n%s", want, stdout)
 			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
-		t.Fatalf("no %q in\n%s", want, stdout)
-		return "", ""
+		return stdout, stderr
 	}
 	if _, stderr := list(`EXPIRES *\nn1 +http +\S+ +expiring\n$`, "--expiries"); !strings.Contains(stderr, "hangs, hides were not checked") {
 		t.Errorf("stderr: %s", stderr)

@@ -99,6 +99,7 @@ func TestScripts(t *testing.T) {
 			"read":    readScript,
 			"windows": windowsScript,
 
+			"despite-stalls": despiteStallsScript(t),
 			"refusing-proxy": refusingProxyScript,
 			"resident":       residentScript,
 			"setenv":         setenvScript,

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/stall"
 )
 
 // If this fails, a real node refuses the updates of a report, a dead program's report never ends, or rollouts lose
@@ -30,18 +31,24 @@ func TestReportLease(t *testing.T) {
 			s.awaitReport(p, wire.ConsumerHealthy, revision)
 		}
 	}
+	for _, p := range programs {
+		s.awaitReport(p, wire.ConsumerHealthy, 0)
+	}
 	backup := filepath.Join(t.TempDir(), "backup")
 	s.run("", "backup", backup)(0, "")
 
-	// On a very busy machine a renewal is late, and a new lease is right.
+	// If the machine stalls, a renewal can be late. Then a new lease is right.
 	var changes int
-	harness.Await(t, "a change for which all reports keep their leases", func() bool {
+	s.check(stall.Retry(t, stall.Noticeable, func() error {
 		before := s.reportTokens()
 		changes++
 		mode := fmt.Sprint("next", changes)
 		allChangeTo(mode, s.put("web/mode", mode))
-		return cmp.Equal(before, s.reportTokens())
-	})
+		if diff := cmp.Diff(before, s.reportTokens()); diff != "" {
+			return fmt.Errorf("reports have taken new leases for a change (-before +after):\n%s", diff)
+		}
+		return nil
+	}))
 
 	s.run("", "restore", backup, "--yes")(0, "")
 	allChangeTo("good", 0)

@@ -23,6 +23,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/stall"
 )
 
 var realWaits = flag.Bool("proxy.real-waits", false, "wait for longer than nginx does, and run TestWaitersOutlastFrozenLeader")
@@ -177,18 +178,22 @@ server { listen LISTEN; location / { proxy_pass http://localhost; } }`, upstream
 			var all sync.WaitGroup
 			for _, name := range ourClients {
 				all.Go(func() {
-					verdict := ""
-					for try := range 10 { // a slow machine may use up the time before the write is sent
-						key := fmt.Sprintf("%s/%s/%d", program, name, try)
-						verdict = callWith(t, name, url, "put", key, 2*time.Second)
-						if a, err := node.Try("GET", harness.KV(key), nil, nil); err == nil && a.Status == http.StatusOK {
-							if verdict != string(wire.Unknown) {
-								t.Errorf("%s says %s about a write that was applied", name, verdict)
-							}
-							return
+					runs := 0
+					err := stall.Retry(t, stall.Noticeable, func() error { // a stall may use up the time before the write is sent
+						runs++
+						key := fmt.Sprintf("%s/%s/%d", program, name, runs)
+						verdict := callWith(t, name, url, "put", key, 2*time.Second)
+						if a, err := node.Try("GET", harness.KV(key), nil, nil); err != nil || a.Status != http.StatusOK {
+							return fmt.Errorf("%s wrote nothing: %s", name, verdict)
 						}
+						if verdict != string(wire.Unknown) { // no stall excuses this
+							t.Errorf("%s says %s about a write that was applied", name, verdict)
+						}
+						return nil
+					})
+					if err != nil {
+						t.Error(err)
 					}
-					t.Errorf("%s wrote nothing: %s", name, verdict)
 				})
 			}
 			all.Wait()

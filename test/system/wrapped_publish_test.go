@@ -3,23 +3,30 @@
 package system
 
 import (
+	"errors"
 	"os/exec"
 	"syscall"
 
 	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/stall"
 )
 
 // hangingUpload starts a publish, and waits until its helper hangs. The lease lasts five seconds longer
-// than the timeout. If that is too short for a busy machine, it tries again.
+// than the timeout. A stall of the machine can use the timeout up before the helper starts.
 func (s *shellStory) hangingUpload(timeout string) (publish *exec.Cmd) {
 	s.Helper()
 	s.exits(0, `echo content >file; printf '#!/bin/sh\nstubborn upload; :\n' >fencekv-bucket; chmod +x fencekv-bucket`)
-	harness.Await(s, "the upload", func() bool {
-		if publish == nil || !isRunning(publish.Process.Pid) {
-			publish = s.start("PATH=$PWD:$PATH exec fencekv publish file $NAME --bucket hangs://b --timeout " + timeout)
+	err := stall.Retry(s, stall.Noticeable, func() error {
+		publish = s.start("PATH=$PWD:$PATH exec fencekv publish file $NAME --bucket hangs://b --timeout " + timeout)
+		harness.Await(s, "the upload", func() bool { return s.read("upload") != "" || !isRunning(publish.Process.Pid) })
+		if s.read("upload") == "" {
+			return errors.New("publish has ended before its upload")
 		}
-		return s.read("upload") != ""
+		return nil
 	})
+	if err != nil {
+		s.Fatal(err)
+	}
 	return publish
 }
 
@@ -32,7 +39,7 @@ var publishStories = map[string]func(*shellStory){
 		s.gone("upload")
 	},
 	"SIGSTOP": func(s *shellStory) {
-		s.kill(s.hangingUpload("1s").Process.Pid, syscall.SIGSTOP)
+		s.kill(s.hangingUpload("3s").Process.Pid, syscall.SIGSTOP)
 		s.gone("upload")
 	},
 	"SIGTERM": func(s *shellStory) {

@@ -4,6 +4,7 @@ package system
 
 import (
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/stall"
 )
 
 const (
@@ -220,16 +222,22 @@ var beyondFlock = map[string]func(*shellStory){
 	},
 	"kill -9 lets workers clean up": func(s *shellStory) {
 		s.write("polite", `trap 'echo asked >said; exit' TERM; echo $$ >"$1"; while :; do sleep 0.03; done`)
-		// SIGKILL follows after a second. On a busy machine the worker may not have run until then.
-		harness.Await(s, "a worker that gets SIGTERM", func() bool {
+		// SIGKILL follows after a second. If the machine stalls, the worker may not have run until then.
+		err := stall.Retry(s, stall.Noticeable, func() error {
 			job := rand.Text()
 			lock := s.start("exec fencekv lock " + job + " --ttl 10m -- sh -c 'sh polite " + job + " & wait'")
 			s.pid(job)
 			s.kill(lock.Process.Pid, syscall.SIGKILL)
 			s.wait(lock)
 			s.gone(job)
-			return s.read("said") != ""
+			if s.read("said") == "" {
+				return errors.New("the worker got no SIGTERM")
+			}
+			return nil
 		})
+		if err != nil {
+			s.Fatal(err)
+		}
 	},
 	"kill -9 of the job": func(s *shellStory) {
 		s.press("$LOCK " + family + " &\n")

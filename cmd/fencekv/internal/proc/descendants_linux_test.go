@@ -12,8 +12,9 @@ import (
 
 // With the whole table, a restart of all commands of a machine costs the square of their number.
 func TestOnlyDescendantsAreRead(t *testing.T) {
-	// The grandchild reads from the same pipe, so both end with the test.
-	shell := exec.Command("sh", "-c", "exec 3<&0; cat <&3 & echo $!; wait")
+	// The grandchild reads from the same pipe, so both end with the test. It speaks once it has
+	// started, because until then the signals that it ignores can change.
+	shell := exec.Command("sh", "-c", "exec 3<&0; sh -c 'echo $$; read line' <&3 & wait")
 	input, _ := shell.StdinPipe()
 	output, _ := shell.StdoutPipe()
 	if err := shell.Start(); err != nil {
@@ -30,14 +31,8 @@ func TestOnlyDescendantsAreRead(t *testing.T) {
 	_, err = os.Stat("/proc/thread-self/children")
 	listsChildren := err == nil
 	var pids []int
-	for range 100 { // the signals that they ignore can change while they start
-		pids = nil
-		for _, p := range relatives(true) {
-			pids = append(pids, p.pid)
-		}
-		if !listsChildren || !slices.Contains(pids, os.Getpid()) {
-			break
-		}
+	for _, p := range relatives(true) {
+		pids = append(pids, p.pid)
 	}
 	if !slices.Contains(pids, shell.Process.Pid) || !slices.Contains(pids, grandchild) {
 		t.Errorf("%v lacks the child %d or the grandchild %d", pids, shell.Process.Pid, grandchild)

@@ -27,9 +27,12 @@ next 'curl -s -X PUT'
 next 'curl -s -X PUT'
 next curl; same "$(cat last)" "$(span '{"db":')"
 
-# The watch lasts for a second, which may be too short on a busy machine.
+# The page's watch ends after a second. This one lasts until it has its bookmark.
 take 'curl -sN'
-await "$command" "event: $(span bookmark)"; prints 'event: change' '"config"'
+eval "$command --max-time 600 >watch.log &"
+watch=$!
+await 'cat watch.log' "event: $(span bookmark)"; prints 'event: change' '"config"'
+kill "$watch"
 
 get() { try "curl -sf '$FENCEKV_ADDR$(span "GET $1" | cut -c5-)'"; }
 get '/v1/kv?'; prints app/report "$(span storeRevision)"
