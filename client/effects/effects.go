@@ -36,6 +36,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/jsonerror"
 )
 
 // State of an effect.
@@ -135,7 +136,7 @@ func (l *Ledger) Get(ctx context.Context, id string) (Effect, error) {
 }
 
 func read(value []byte, revision uint64) (e Effect, err error) {
-	if err := json.Unmarshal(value, &e); err != nil {
+	if err := jsonerror.Unmarshal(value, &e); err != nil {
 		return e, fmt.Errorf("effects: read: %w", err)
 	}
 	e.revision = revision

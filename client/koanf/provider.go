@@ -307,6 +307,17 @@ func decode(k client.TreeKey) (any, error) {
 		return string(k.Value), nil
 	}
 	var value any
-	err := json.Unmarshal(k.Value, &value)
-	return value, err
+	if err := json.Unmarshal(k.Value, &value); err != nil {
+		return nil, unreadableJSON{err}
+	}
+	return value, nil
 }
+
+// unreadableJSON hides the text of an error of encoding/json, which may quote the value.
+type unreadableJSON struct{ cause error }
+
+func (unreadableJSON) Error() string {
+	return "the value is not JSON, or has a number that is too large"
+}
+
+func (e unreadableJSON) Unwrap() error { return e.cause }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/jsonerror"
 )
 
 // ledgerPrefix is where the ledgers are kept, a key for each pointer.
@@ -76,7 +77,7 @@ func (s *Store) ledger(ctx context.Context, key string) (*ledger, error) {
 		return nil, err
 	}
 	l.revision = e.Revision
-	if err := json.Unmarshal(e.Value, l); err != nil {
+	if err := jsonerror.Unmarshal(e.Value, l); err != nil {
 		return nil, fmt.Errorf("publish: read %s: %w", l.key, err)
 	}
 	return l, nil

@@ -38,6 +38,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/jsonerror"
 )
 
 // PointerType is the content type of a pointer in the store.
@@ -249,7 +250,7 @@ func asPointer(e *client.Entry) (*Pointer, error) {
 	if e.ContentType != PointerType {
 		return nil, fmt.Errorf("%w: %s has the content type %q", ErrNotPointer, e.Key, e.ContentType)
 	}
-	if err := json.Unmarshal(e.Value, p); err != nil {
+	if err := jsonerror.Unmarshal(e.Value, p); err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrNotPointer, e.Key, err)
 	}
 	return p, nil

@@ -18,6 +18,7 @@ const module = "github.com/fencekv/fencekv"
 func imports() map[string][]string {
 	return map[string][]string{
 		"cmd": {
+			"internal/text/jsonerror",
 			"fsm", "snapshot", "cluster", "httpapi/wire", "client", "internal/state/packing",
 			"internal/ops/authority", "internal/state/backupdir", "internal/state/backupfile", "internal/certs", "internal/sys/durable", "internal/ops/load", "internal/ops/local", "internal/sys/memory",
 			"internal/text/accessjson", "internal/state/accessinput", "internal/cacheorigin", "internal/calltrace", "internal/sys/datadir", "internal/sys/keyfile", "internal/sys/envproxy", "internal/state/format1", "cmd/fencekv/internal/migrate",
@@ -26,7 +27,7 @@ func imports() map[string][]string {
 		},
 		"cmd/fencekv/internal/migrate": {"cluster", "cluster/storage", "fsm", "snapshot", "internal/sys/datadir", "internal/sys/durable", "internal/state/epoch", "internal/state/format1", "internal/ops/local", "internal/sys/randomid", "internal/sys/platform"},
 
-		"httpapi":            {"internal/sys/worker", "cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/text/accessjson", "internal/state/accessinput", "internal/state/briefid", "internal/compat", "internal/text/document", "internal/sys/envproxy", "internal/state/history", "internal/state/jobs", "internal/sys/randomid", "internal/sys/memory", "internal/state/rollouts", "internal/state/storeid", "internal/trouble", "internal/text/shell"},
+		"httpapi":            {"internal/text/jsonerror", "internal/sys/worker", "cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/text/accessjson", "internal/state/accessinput", "internal/state/briefid", "internal/compat", "internal/text/document", "internal/sys/envproxy", "internal/state/history", "internal/state/jobs", "internal/sys/randomid", "internal/sys/memory", "internal/state/rollouts", "internal/state/storeid", "internal/trouble", "internal/text/shell"},
 		"terraform":          {"fsm", "schema", "httpapi/wire", "internal/sys/randomid", "internal/text/shell"},
 		"console":            {"clients/javascript"},
 		"clients/javascript": {},
@@ -37,11 +38,12 @@ func imports() map[string][]string {
 		"schema":             {"fsm", "internal/state/jobs", "internal/text/document", "internal/text/textfile"},
 		"snapshot":           {"fsm", "internal/state/shortrecord"},
 		"fsm":                {"internal/state/packing", "internal/state/treediff", "internal/state/briefid", "internal/state/shortrecord", "internal/text/document"},
-		"client":             {"internal/sys/lookup", "httpapi/wire", "internal/sqlguard/pgcheck", "internal/state/jobs", "internal/state/briefid", "internal/cacheorigin", "internal/calltrace", "internal/certs", "internal/sys/coalesce", "internal/compat", "internal/text/document", "internal/sys/envproxy", "internal/sys/randomid", "internal/text/redact", "internal/text/textfile", "internal/version", "internal/text/yamlfile"},
+		"client":             {"internal/text/jsonerror", "internal/sys/lookup", "httpapi/wire", "internal/sqlguard/pgcheck", "internal/state/jobs", "internal/state/briefid", "internal/cacheorigin", "internal/calltrace", "internal/certs", "internal/sys/coalesce", "internal/compat", "internal/text/document", "internal/sys/envproxy", "internal/sys/randomid", "internal/text/redact", "internal/text/textfile", "internal/version", "internal/text/yamlfile"},
 		// A server inside its users' tests. Nothing that is released imports it.
 		"client/clienttest":            {"client", "cluster", "internal/lossy", "internal/server"},
 		"examples":                     {"client", "httpapi/wire"},
-		"internal/text/accessjson":     {},
+		"internal/text/accessjson":     {"internal/text/jsonerror"},
+		"internal/text/jsonerror":      {},
 		"internal/state/accessinput":   {"fsm", "httpapi/wire"},
 		"internal/ops/authority":       {"fsm", "internal/certs", "internal/sys/durable"},
 		"internal/state/backupdir":     {"internal/sys/durable", "snapshot", "internal/state/backupfile", "internal/sys/keyfile"},
@@ -85,7 +87,7 @@ func imports() map[string][]string {
 		"internal/sys/lookup":          {},
 		"internal/sys/socket":          {},
 		"internal/sys/worker":          {},
-		"internal/text/textfile":       {"internal/compat"},
+		"internal/text/textfile":       {"internal/compat", "internal/text/jsonerror"},
 		"internal/trouble":             {},
 		"internal/version":             {},
 		"test":                         {"internal/sys/keyfile", "fsm", "snapshot", "cluster", "httpapi", "httpapi/wire", "client", "internal/ops/authority", "internal/sys/durable", "internal/ops/local"},

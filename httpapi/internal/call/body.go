@@ -1,20 +1,20 @@
 package call
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"mime"
 	"net/http"
 	"runtime"
+	"strings"
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/admit"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/jsonerror"
 )
 
 const (
@@ -178,11 +178,9 @@ func DecodeJSON(text []byte, v any) error {
 	if err := checkJSON(text); err != nil {
 		return err
 	}
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.DisallowUnknownFields()
-	err := decoder.Decode(v)
-	if wrongType, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && wrongType.Field != "" {
-		return problem.Invalid(wrongType.Field, "must not be a JSON %s", wrongType.Value)
+	err := jsonerror.UnmarshalKnown(text, v)
+	if wrongType, ok := errors.AsType[*jsonerror.TypeError](err); ok && wrongType.Field != "" {
+		return problem.Invalid(wrongType.Field, "must not be a JSON %s", strings.TrimSpace(wrongType.Kind+" "+wrongType.Number))
 	}
 	if err != nil {
 		return problem.Invalid("body", "can't be read: %v", err)

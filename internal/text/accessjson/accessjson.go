@@ -8,6 +8,8 @@ package accessjson
 import (
 	"encoding/json"
 	"fmt"
+
+	"github.com/fencekv/fencekv/internal/text/jsonerror"
 )
 
 // Unset is a field that needs a value. Problem continues a sentence that begins with Field.
@@ -31,7 +33,7 @@ func FindUnset(text []byte) *Unset {
 			Expires json.RawMessage
 		}
 	}
-	if err := json.Unmarshal(text, &document); err != nil {
+	if err := jsonerror.Unmarshal(text, &document); err != nil {
 		return &Unset{"body", "can't be read: " + err.Error()}
 	}
 	for _, p := range document.Principals {

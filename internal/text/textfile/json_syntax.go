@@ -2,13 +2,12 @@ package textfile
 
 import (
 	"bytes"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/fencekv/fencekv/internal/text/jsonerror"
 )
 
 // CheckJSONSyntax returns the first mistake in a file that PlainJSON has read, with its line and cause.
@@ -57,27 +56,22 @@ const (
 	causeComment  = "has a comment, which standard JSON does not allow"
 )
 
-// quotedCharacter matches the character in a message of encoding/json.
-var quotedCharacter = regexp.MustCompile(` '(\\.[^']*|[^'])'`)
-
 func findJSONMistake(text []byte) *jsonMistake {
-	if json.Valid(text) {
-		return nil
-	}
 	content := bytes.TrimRight(text, jsonSpace)
-	if len(content) == 0 {
+	syntax := jsonerror.FindSyntax(content)
+	switch {
+	case syntax == nil:
+		return nil
+	case len(content) == 0:
 		return &jsonMistake{cause: "is empty"}
-	}
-	// The zero byte is wrong everywhere, so a mistake there means that all before it is right.
-	syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(append(slices.Clip(content), 0), new(json.RawMessage)))
-	if !ok || int(syntax.Offset) > len(content) {
+	case syntax.Place == jsonerror.AtEnd:
 		return &jsonMistake{line: LineAt(content, len(content)), cause: "is cut off: the JSON ends before all its quotes and brackets are closed"}
 	}
-	at, cause := max(int(syntax.Offset)-1, 0), syntax.Error()
-	inString := strings.Contains(cause, "in string") || strings.Contains(cause, "escape")
+	at, cause, inString := syntax.Offset, syntax.Error(), syntax.IsInString()
+	atStart := syntax.Place == jsonerror.BeforeValue || syntax.Place == jsonerror.BeforeName
 	word, before := wordAt(text, at), bytes.TrimRight(text[:at], jsonSpace)
 	switch r, _ := utf8.DecodeRune(text[at:]); {
-	case strings.Contains(cause, "max depth"):
+	case syntax.Place == jsonerror.TooDeep:
 		cause = "is nested too deeply"
 	case (r == '\n' || r == '\r') && inString:
 		cause = `has a text without a closing quote. Write a line break as \n`
@@ -85,8 +79,7 @@ func findJSONMistake(text []byte) *jsonMistake {
 		cause = `has a tab inside quotes. Write it as \t`
 	case IsInvisible(r) || characterNames[r] != "":
 		cause = "has " + Describe(r) + ", which JSON does not allow here"
-	case inString:
-		cause = quotedCharacter.ReplaceAllString(cause, "")
+	case inString: // the cases below are about text outside quotes
 	case r == '\'':
 		cause = "has a single quote, but JSON needs double quotes"
 	case (r == '}' || r == ']') && bytes.HasSuffix(before, []byte(",")):
@@ -97,10 +90,8 @@ func findJSONMistake(text []byte) *jsonMistake {
 		cause = "has " + word + ", but JSON has no such number. Write null, or put it in double quotes"
 	case slices.Contains([]string{"True", "False", "None", "TRUE", "FALSE", "NULL"}, word):
 		cause = "has " + word + withoutQuotes
-	case strings.Contains(cause, "in literal") || word != "" && !strings.Contains(cause, "after") && !strings.Contains(cause, "numeric"):
+	case syntax.Place == jsonerror.InWord, word != "" && atStart:
 		at, cause = len(bytes.TrimRightFunc(text[:at], isLetter)), causeNoQuotes
-	case !strings.ContainsRune(`,:[]{}"`, r):
-		cause = quotedCharacter.ReplaceAllString(cause, "")
 	}
 	column := 1 + utf8.RuneCount(text[bytes.LastIndexByte(text[:at], '\n')+1:at])
 	return &jsonMistake{at, LineAt(text, at), column, cause}

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/sys/envproxy"
+	"github.com/fencekv/fencekv/internal/text/jsonerror"
 	"github.com/fencekv/fencekv/internal/text/redact"
 )
 
@@ -140,7 +140,10 @@ func gitHubToken(request *http.Request) (string, error) {
 			return "", backoff.Permanent(fmt.Errorf("status %d", status))
 		}
 		var body struct{ Value string }
-		err = json.NewDecoder(io.LimitReader(response.Body, 2*maxToken)).Decode(&body)
+		text, err := io.ReadAll(io.LimitReader(response.Body, 2*maxToken))
+		if err == nil {
+			err = jsonerror.Unmarshal(text, &body)
+		}
 		return body.Value, err
 	}, backoff.WithMaxTries(gitHubTries))
 }

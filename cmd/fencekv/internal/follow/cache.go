@@ -13,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/cacheorigin"
+	"github.com/fencekv/fencekv/internal/text/jsonerror"
 )
 
 // treeCache is the file that --cache names. It holds the last values that were read.
@@ -86,7 +87,7 @@ func (f *ConsumerFlags) readCache(a *cli.App, checksOrigin bool) (*client.Tree, 
 		return nil, "", err
 	}
 	var c treeCache
-	if err := json.Unmarshal(text, &c); err != nil {
+	if err := jsonerror.Unmarshal(text, &c); err != nil {
 		return nil, "", fmt.Errorf("it is damaged: %w", err)
 	}
 	if c.Prefix != strings.Join(f.Prefix, "\n") {

@@ -2,7 +2,6 @@ package rollout
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/text/jsonerror"
 	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
@@ -218,7 +218,7 @@ func acceptStuck(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, 
 		return fmt.Errorf("%s has no stuck rollout\nNothing was changed", prefix)
 	}
 	var record rollouts.Record
-	if err := json.Unmarshal(stored.Value, &record); err != nil {
+	if err := jsonerror.Unmarshal(stored.Value, &record); err != nil {
 		return fmt.Errorf("read %s: %w", key, err)
 	}
 	record.Phase, record.Revision = wire.PhaseDone, s.Rollout.Revision

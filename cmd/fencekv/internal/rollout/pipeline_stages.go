@@ -3,7 +3,6 @@ package rollout
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
@@ -16,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/text/jsonerror"
 )
 
 // continueStages takes over the stages of a pipeline that has died. The same consumers stay admitted.
@@ -25,7 +25,7 @@ func (p *pipeline) continueStages(ctx context.Context) error {
 		return err
 	}
 	var dead rollouts.Record
-	if err := json.Unmarshal(stored.Value, &dead); err != nil {
+	if err := jsonerror.Unmarshal(stored.Value, &dead); err != nil {
 		return fmt.Errorf("read %s: %w", stored.Key, err)
 	}
 	if rollouts.IsUnderWay(dead.Phase) { // otherwise somebody has just ended it

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/internal/text/jsonerror"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -113,8 +114,8 @@ func parseExport(path string, format tree.Format, text []byte, maxEntries int) (
 		return nil, fmt.Errorf("%w\nNothing was changed. Export again with: %s", err, command)
 	}
 	entries, err := parse(text)
-	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok { // its text names Go types
-		err = fmt.Errorf("%s is an unexpected %s", cmp.Or(e.Field, "there"), e.Value)
+	if wrongType, ok := errors.AsType[*jsonerror.TypeError](err); ok {
+		err = wrongType
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s can't be imported: %w\nNothing was changed. Export again with: %s", path, err, command)
@@ -124,7 +125,7 @@ func parseExport(path string, format tree.Format, text []byte, maxEntries int) (
 
 func parseConsul(text []byte) ([]exportedKey, error) {
 	var list []json.RawMessage
-	if err := json.Unmarshal(text, &list); err != nil {
+	if err := jsonerror.Unmarshal(text, &list); err != nil {
 		return nil, err
 	}
 	type entry struct {
@@ -167,7 +168,7 @@ func (e etcdExport) hasHeader() bool {
 
 func parseEtcd(text []byte) ([]exportedKey, error) {
 	var export etcdExport
-	switch err := json.Unmarshal(text, &export); {
+	switch err := jsonerror.Unmarshal(text, &export); {
 	case err != nil:
 		return nil, err
 	case !export.hasHeader():
@@ -206,7 +207,7 @@ func parseEntries[E any](text []byte, list []json.RawMessage, convert func(E) (e
 		before, after, _ := bytes.Cut(text, raw)
 		line += bytes.Count(before, []byte("\n"))
 		var e E
-		err := json.Unmarshal(raw, &e)
+		err := jsonerror.Unmarshal(raw, &e)
 		if err == nil {
 			entries[i], err = convert(e)
 		}
