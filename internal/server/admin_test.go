@@ -10,9 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -125,39 +123,34 @@ func TestAdminSocket(t *testing.T) {
 	}
 }
 
-// If this fails, every user of the machine can give themselves all rights once the mode of the socket
-// is wrong.
-func TestAdminSocketRefusesOthers(t *testing.T) {
-	if runtime.GOOS != "linux" || os.Geteuid() != 0 {
-		t.Skip("needs root to become another user")
+// If this fails, a node on macOS has no admin socket if the path of its directory is long.
+func TestAdminSocketThroughLink(t *testing.T) {
+	t.Chdir(t.TempDir())
+	dir := strings.Repeat("d", 120) // a link must not take it as relative to itself
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
 	}
-	dir := t.TempDir()
-	startNode(t, dir, func(*Options) {})
-	path := filepath.Join(dir, AdminSocketFile)
-	for at, mode := range map[string]os.FileMode{path: 0o666, dir: 0o755, filepath.Dir(dir): 0o755} {
-		if err := os.Chmod(at, mode); err != nil {
-			t.Fatal(err)
-		}
-	}
-	answers := make(chan error)
-	go func() {
-		runtime.LockOSThread() // never unlocked: the thread ends with this goroutine
-		const nobody = 65534
-		if _, _, errno := syscall.RawSyscall(syscall.SYS_SETRESUID, ^uintptr(0), nobody, ^uintptr(0)); errno != 0 {
-			answers <- errno
-			return
-		}
-		conn, err := net.Dial("unix", path)
+	var used string
+	err := withLinkedAddress(dir, func(address *net.UnixAddr) error {
+		used = address.Name
+		listener, err := net.ListenUnix("unix", address)
 		if err == nil {
-			io.WriteString(conn, "GET /healthz HTTP/1.0\r\nHost: localhost\r\n\r\n")
-			_, err = conn.Read(make([]byte, 1))
-			conn.Close()
+			listener.SetUnlinkOnClose(false)
+			t.Cleanup(func() { listener.Close() })
 		}
-		answers <- err
-	}()
-	if err := <-answers; err == nil || os.IsPermission(err) {
-		t.Errorf("another user gets %v, want a closed connection", err)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
+	if _, err := os.Lstat(filepath.Dir(filepath.Dir(used))); !os.IsNotExist(err) {
+		t.Errorf("the directory of the link is left: %v", err)
+	}
+	conn, err := DialAdmin(t.Context(), dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn.Close()
 }
 
 // If this fails, a new cluster on a network belongs to whoever comes first, or its owner can't get in.

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -57,11 +58,14 @@ func DialAdmin(ctx context.Context, dir string) (conn net.Conn, err error) {
 }
 
 // withSocketAddress calls use with the address of the admin socket in dir. Addresses of sockets are
-// short. On Linux, a longer path can be replaced by one that goes through an open directory.
+// short. Linux can replace a longer path by one through an open directory, and other systems need a link.
 func withSocketAddress(dir string, use func(*net.UnixAddr) error) error {
 	address := &net.UnixAddr{Net: "unix", Name: filepath.Join(dir, AdminSocketFile)}
 	if len(address.Name) <= maxSocketPath {
 		return use(address)
+	}
+	if runtime.GOOS != "linux" {
+		return withLinkedAddress(dir, use)
 	}
 	open, err := os.Open(dir)
 	if err != nil {
@@ -70,6 +74,25 @@ func withSocketAddress(dir string, use func(*net.UnixAddr) error) error {
 	defer open.Close()
 	address.Name = fmt.Sprintf("/proc/self/fd/%d/%s", open.Fd(), AdminSocketFile)
 	return use(address)
+}
+
+// withLinkedAddress calls use with an address that goes through a temporary link to dir.
+func withLinkedAddress(dir string, use func(*net.UnixAddr) error) error {
+	target, err := filepath.Abs(dir)
+	if err != nil {
+		return err
+	}
+	private, err := os.MkdirTemp("/tmp", "fencekv") // TMPDIR may be too long itself
+	if err != nil {
+		return err
+	}
+	defer os.Remove(private)
+	link := filepath.Join(private, "data")
+	if err := os.Symlink(target, link); err != nil {
+		return err
+	}
+	defer os.Remove(link)
+	return use(&net.UnixAddr{Net: "unix", Name: filepath.Join(link, AdminSocketFile)})
 }
 
 // adminConn is a connection to the admin socket.
