@@ -2,7 +2,6 @@ package httpapi_test
 
 import (
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -11,9 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
 // If this fails, somebody without a credential keeps a node busy with refusals, or keeps out those who
@@ -287,13 +288,16 @@ func TestAuditLog(t *testing.T) {
 // If this fails, the audit log names another node where it should name the client.
 func TestAuditLogOfForwardedRequest(t *testing.T) {
 	log := new(auditLines)
-	_, follower := pair(t, func(c *httpapi.Config, _ *http.Server) { c.AuditLog = log })
+	audited := func(c *httpapi.Config, _ *http.Server) { c.AuditLog = log }
+	var hosts proxy.Hosts
+	leader, follower := newHouse(t, "n1", audited), newHouseOn(t, "n2", hosts.Listen(t), listen(t), audited)
+	follower.node.follow(cluster.Peer{Name: "n1", HTTPAddress: leader.url})
+	follower.node.through, follower.node.reach = leader.node, leader.forwarded
 	r, err := http.NewRequestWithContext(t.Context(), "DELETE", follower.url+"/v1/cluster/members/n3", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP("127.0.0.9")}}
-	answer, err := (&http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true}).RoundTrip(r)
+	answer, err := (&http.Transport{DialContext: hosts.From("127.0.0.9"), DisableKeepAlives: true}).RoundTrip(r)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,5 +1,5 @@
 # For make suite NAME=…. .ci/run full runs all but the last four.
-.PHONY: system proxies races platforms compat lint chart deploy sql ui modules conformance matrix openapi telegraf otelcol traefik
+.PHONY: system proxies races platforms loopback compat lint chart deploy sql ui modules conformance matrix openapi telegraf otelcol traefik
 
 # The table of network faults runs in real time and at a high priority. So it runs alone, without the race detector.
 system: $(BUILT) ## real processes with real programs: pages, proxies, disks, faults, Java, Spring Boot, Python and JavaScript
@@ -31,9 +31,14 @@ races: ## a short selection of tests under the race detector; make test-all RACE
 	$(RACE_TEST) -count=1 ./cluster -run '^Test(Simulation|ThreeNodes|WipedNode|CallersComeBack)$$' -args -sim.seeds 1
 	$(RACE_TEST) -count=1 ./test/kit/bubble -run '^Test(ClientOverFaults|WatchOverFaults|RacingTreeWriters|KeepLeased)$$'
 
-platforms: ## compiles for macOS and Windows
+platforms: ## compiles for macOS and Windows, and vets this module's tests for macOS
 	GOOS=darwin $(QUICK_GO) build -gcflags='all=-N -l -dwarf=false' -o /dev/null ./cmd/fencekv # quicker without optimising
+	GOOS=darwin $(QUICK_GO) vet -gcflags='all=-N -l -dwarf=false' ./...
 	GOOS=windows $(QUICK_GO) build -gcflags='all=-N -l -dwarf=false' ./cmd/fencekv/... ./client/...
+
+loopback: $(BUILT) ## make test as on macOS: with only 127.0.0.1, and a long TMPDIR behind a link; needs root
+	$(GO) mod download
+	$(WITH_BINARY) test/tools/like-a-mac $(MAKE) --no-print-directory test COUNT=1
 
 # With an empty cache, most of the time goes into compiling the releases.
 compat: $(BUILT) ## this build against the data, programs and binaries of all releases, or with SHORT=1 the last; needs the Git history and the packages in .ci/run

@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"io"
 	"math/big"
-	"net"
 	"net/http"
 	"net/url"
 	"path/filepath"
@@ -33,6 +32,7 @@ import (
 	"github.com/fencekv/fencekv/internal/ops/authority"
 	"github.com/fencekv/fencekv/internal/server"
 	"github.com/fencekv/fencekv/snapshot"
+	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
 // site is a cluster of three nodes with TLS and access control.
@@ -45,6 +45,7 @@ type site struct {
 	clients map[string]*http.Client // of the callers with a certificate
 	log     record                  // of all nodes, and their answers
 	audit   record
+	hosts   proxy.Hosts
 }
 
 // record collects what is written. It is an audit log, too.
@@ -85,6 +86,7 @@ func newSite(t *testing.T) *site {
 			RTT:  50 * time.Millisecond, // so that a busy machine needs no elections
 			HTTP: s.client.Transport.(*http.Transport), Logger: hclog.New(&hclog.LoggerOptions{Output: &s.log, Level: hclog.Trace}),
 		}}
+		o.Listener = s.hosts.Listen(t)
 		if i > 0 {
 			o.Node.Join = s.nodes[0].URL
 		}
@@ -554,14 +556,13 @@ const maxFromAddress = 40
 // checkConnectionLimit checks that a node only serves probes to an address that has too many idle connections.
 func (s *site) checkConnectionLimit(node *server.Server) {
 	s.t.Helper()
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP("127.0.0.2")}}
 	for i := range maxFromAddress + 2 {
 		route, want := wire.RouteHealth, http.StatusOK // a probe gets through even above the limit
 		if i == maxFromAddress {
 			route, want = wire.RouteWhoami, http.StatusServiceUnavailable
 		}
 		client := s.newClient()
-		client.Transport.(*http.Transport).DialContext = dialer.DialContext
+		client.Transport.(*http.Transport).DialContext = s.hosts.From("127.0.0.2")
 		defer client.CloseIdleConnections()
 		answer, err := client.Get(node.URL + route)
 		if err == nil {

@@ -20,13 +20,15 @@ import (
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
 // If this fails, clients that open connections and do nothing can end one leader after the
 // other, or one client can keep out all others.
 func TestConnectionsAreBounded(t *testing.T) {
+	var hosts proxy.Hosts
 	s, err := Start(Options{
-		HTTP: "127.0.0.1:0", MaxConnections: 6, MaxFromAddress: 2, TrustedProxies: []netip.Prefix{netip.MustParsePrefix("127.0.0.9/32")},
+		HTTP: "127.0.0.1:0", Listener: hosts.Listen(t), MaxConnections: 6, MaxFromAddress: 2, TrustedProxies: []netip.Prefix{netip.MustParsePrefix("127.0.0.9/32")},
 		Node: cluster.Config{Name: "n1", Dir: t.TempDir(), RaftBind: "127.0.0.1:0", Build: "test"},
 	})
 	if err != nil {
@@ -36,8 +38,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 	// connect returns a new connection, and the status of its first answer.
 	connect := func(from string) (net.Conn, int) {
 		t.Helper()
-		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
-		conn, err := dialer.Dial("tcp", strings.TrimPrefix(s.URL, "http://"))
+		conn, err := hosts.From(from)(t.Context(), "tcp", strings.TrimPrefix(s.URL, "http://"))
 		if err != nil {
 			t.Fatal(err)
 		}

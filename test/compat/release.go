@@ -1,4 +1,4 @@
-//go:build linux
+//go:build unix
 
 // Package compat is the gate for two promises: data that a release stored opens in every later one,
 // and programs written against a release keep working. The package lists the releases and builds

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build unix
 
 // Package story runs the built binary through the main promises, on three real nodes. It is the part
 // of make test that has real processes. The suite system has the details.

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build unix
 
 // Package freeze writes the data directories and the backup of a release. make campaign NAME=freeze copies it into
 // the source of that release, so that all of it is written by the release's own code. make test-all runs it with

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build unix
 
 package harness
 
@@ -166,18 +166,6 @@ func (c *Cluster) AwaitReady() {
 	c.t.Helper()
 	for _, n := range c.Nodes {
 		n.AwaitReady()
-	}
-}
-
-// Silence makes the network drop everything to and from the host of n. No connection breaks, and
-// new ones are accepted but never answered.
-func (c *Cluster) Silence(n *Node) {
-	for _, p := range []*Proxy{n.Proxy, n.Peers} {
-		p.Hold(Requests)
-		p.Hold(Answers)
-	}
-	for _, other := range c.Others(n) {
-		other.Peers.Silence(n)
 	}
 }
 

@@ -2,6 +2,6 @@
 // proxy in front of each node that can cut or hold either direction. Package local starts the
 // processes. The harness knows the product only from outside: its command line and its HTTP API.
 //
-// It needs Linux, where /proc shows that a process is paused, and where the processes die with the
-// test that started them.
+// Starting, killing and calling nodes also works on macOS. Pauses, silences, disks, networks and clocks
+// need Linux. Only there do the processes die with a test that is killed.
 package harness

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build unix
 
 package harness
 
@@ -28,9 +28,6 @@ func newProxy(t *testing.T, target string) *Proxy {
 	p := proxy.NewTCP(t, target)
 	return &Proxy{Client: NewClient(t, "http://"+p.Address()), TCP: p}
 }
-
-// Silence holds back all data between another node and this port.
-func (p *Proxy) Silence(from *Node) { p.TCP.Silence(from.dialed) }
 
 // Close ends the proxy.
 func (p *Proxy) Close() {
