@@ -6,6 +6,7 @@
 # The lock makes this safe. It refuses workers that uploaded earlier and have not published yet.
 set -eu
 dir=$1
+: "${FENCEKV_FENCE_TOKEN:?}"
 
 published=$(fencekv get "$FENCEKV_LOCK" -o raw)
 # Compare names, because a directory has many paths. Without the published file it is the wrong one.

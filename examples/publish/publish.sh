@@ -6,7 +6,7 @@ set -eu
 file=$1 dir=$2
 
 # No other upload ever uses this path. With -C the shell refuses to overwrite a file.
-path=$dir/$FENCEKV_FENCE_TOKEN-$(date +%s)-$$
+path=$dir/${FENCEKV_FENCE_TOKEN:?}-$(date +%s)-$$
 set -C
 cat "$file" >"$path"
 sync "$path"

@@ -31,6 +31,8 @@ func TestRedis(t *testing.T) {
 		token, value  string // without a value it reads
 		answer, holds string
 	}{
+		{"", "no token", `(error) NO_TOKEN given`, `(nil)`},
+		{"null", "no token", `(error) NO_TOKEN given`, `(nil)`},
 		{"9", "A", `"A"`, `"A"`},
 		{"10", "", `"A"`, `"A"`},
 		{"9", "A, late", `(error) STALE 10`, `"A"`},

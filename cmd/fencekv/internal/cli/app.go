@@ -68,6 +68,8 @@ type globalFlags struct {
 
 	Endpoints  []string       // addr, taken apart
 	Token      uint64         // fenceToken as a number, 0 for none
+	emptyToken string         // the flag or variable that gave an empty token, if one did
+	hasReason  bool           // the user gave a --reason
 	running    *cobra.Command // nil until the flags are complete
 	Command    string         // such as "fencekv locks list"
 	Session    string         // where the chosen context keeps the secret of a sign-in; empty without a context
@@ -139,6 +141,10 @@ func (a *App) CompleteFlags(cmd *cobra.Command) (err error) {
 	}
 	if f.Token, err = parseToken(a.Given(cmd, "fence-token", EnvFenceToken)); err != nil {
 		return fmt.Errorf("--fence-token (or %s): %w", EnvFenceToken, err)
+	}
+	f.emptyToken = findEmptyToken(a, cmd)
+	if reason := cmd.Flag("reason"); reason != nil {
+		f.hasReason = reason.Value.String() != ""
 	}
 	return nil
 }

@@ -125,7 +125,7 @@ func exitCodeOf(err error) int {
 		return wire.ExitServer
 	case hasType[*client.NoKeysError](err), errors.Is(err, ErrNotFound):
 		return wire.ExitNotFound
-	case hasType[*uncoveredError](err):
+	case hasType[*uncoveredError](err), hasType[*noTokenError](err):
 		return wire.ExitStaleOwner // the same as if the store had refused the token
 	}
 	return wire.ExitUsage

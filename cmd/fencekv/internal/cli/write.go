@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -205,11 +206,16 @@ type unsentError struct {
 
 func (e *unsentError) Unwrap() error { return e.error }
 
-// locked takes the lock of key, runs work and releases the lock.
+// locked takes the lock of key, runs work and releases the lock. It warns if the user may have meant to
+// write under another token.
 func (a *App) locked(ctx context.Context, c *Caller, key string, wait time.Duration, reason string, work func(*client.Lease) error) error {
+	return a.warnAround(a.warningOfLock(key), func() error { return a.holdLock(ctx, c, key, wait, reason, work) })
+}
+
+func (a *App) holdLock(ctx context.Context, c *Caller, key string, wait time.Duration, reason string, work func(*client.Lease) error) error {
 	ttl := max(a.Flags.Timeout+5*time.Second, client.MinTTL)
 	lease, err := c.Lock(Shown(ctx, wire.RouteAcquire+wire.KeyPath(key), ""), key, client.LockOptions{
-		Holder: DefaultHolder(a), TTL: ttl, Wait: wait, Reason: reason,
+		Holder: DefaultHolder(a), TTL: ttl, Wait: wait, Reason: cmp.Or(a.Flags.emptyTokenReason(), reason),
 	})
 	if err != nil {
 		return &lockError{fmt.Errorf("take the lock of %s: %w", key, err)}
@@ -245,7 +251,9 @@ func LeaseOf(ctx context.Context) (lease *client.Lease, taken bool) {
 type uncoveredError struct{ lock, resource string }
 
 func (e *uncoveredError) Error() string {
-	return fmt.Sprintf("the lock %q does not cover %s\nLock %s instead. Or write without a token: add --fence-token '' to this command",
+	return fmt.Sprintf("the lock %q does not cover %s\n"+
+		"Lock %s instead. Or use a transaction that checks a key of your lock: see fencekv txn --help.\n"+
+		"With --fence-token '' the write is not fenced: it succeeds even after your lock is lost.",
 		e.lock, term.Printable(e.resource), term.Printable(wire.LocksFor(e.resource)))
 }
 

@@ -42,7 +42,8 @@ empty file is refused, because it would delete everything. Keys that expire
 stay, unless the file names them.
 
 If the store would refuse the changes, apply says why and writes nothing.
-Otherwise it takes the lock of the prefix, or uses the token you give.
+Otherwise it takes the lock of the prefix, or uses the token you give. With
+--no-lock it refuses to run without a token.
 
 ` + rollout.Help + `
 
@@ -65,12 +66,16 @@ for large changes, copies and excluded keys.`,
 	cmd.Flags().BoolVar(&f.Dry, "dry-run", false, "only show what would change, and whether the store would accept it")
 	cmd.Flags().StringVar(&f.Reason, "reason", "", "`text` kept in the history")
 	cmd.Flags().DurationVar(&f.Wait, "wait", 2*time.Second, "how long to wait for the lock of the prefix, unless you give a token")
+	cli.DefineNoLock(cmd)
 	return cmd
 }
 
 // apply changes the keys under a prefix to those of a source, or as a saved plan says. With
 // --dry-run it only shows the changes.
 func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Flags, r *rollout.Flags) error {
+	if err := a.CheckNoLock(cmd); err != nil {
+		return err
+	}
 	if err := in.open(a, cmd, args, f, r); err != nil {
 		return err
 	}

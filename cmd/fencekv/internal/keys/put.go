@@ -41,7 +41,7 @@ standard input with -.
 A fenced key needs the token of a lock that covers it. Inside fencekv lock, put
 uses the token of that lock. You can also give one with --fence-token. Without
 any, put takes the key's lock for the duration of the write, or refuses with
---no-lock.
+--no-lock. An empty token counts as none, and gets a warning.
 ` + help.Details + `
 A file that ends in .json, .yaml or .yml is stored with the matching content
 type, unless you give --content-type. Empty input is stored with a warning,
@@ -51,7 +51,7 @@ A key keeps its type if the text fits. See docs/configure/files.md.`,
 		Example: `  fencekv put app/web/rps 100
   fencekv put app/web/tls false --type boolean
   fencekv put app/web/limits @limits.json --reason 'more traffic'
-  fencekv put jobs/report done --fence-token TOKEN  # acquire prints the token`,
+  fencekv put jobs/report done --fence-token "${TOKEN:?}"  # from acquire`,
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a), cli.CompleteFiles),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {

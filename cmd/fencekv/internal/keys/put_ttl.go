@@ -45,12 +45,13 @@ func putWithTTL(a *cli.App, cmd *cobra.Command, p *typedPut, ifAbsent bool, ttl 
 		}
 		return granted, err
 	}
-	return cli.Ask(cmd.Context(), a, put, func(g *client.Granted) term.Sheet {
+	sheet := func(g *client.Granted) term.Sheet {
 		return term.Sheet{
 			Head: []string{"key", "revision", "token", "ttl", "lease ID", ""},
 			Rows: [][]string{{
 				g.Resource, term.Number(g.Revision), term.Number(g.Token), term.Duration(g.TTLMs), g.LeaseID, term.Mark(g.Replayed, "replayed"),
 			}},
 		}
-	})
+	}
+	return a.WarnOfTTL(p.value.Name, func() error { return cli.Ask(cmd.Context(), a, put, sheet) })
 }

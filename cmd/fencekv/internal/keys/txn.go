@@ -32,7 +32,10 @@ FILE is the JSON of POST /v1/txn:
 
 If the file has no "tokens", the transaction carries --fence-token, or the
 token of the fencekv lock it runs under. That lock must cover every key that is
-written. To write under several locks, list their tokens in the file.`,
+written. To write under several locks, list their tokens in the file.
+
+To write a key that has no fence only while you hold a lock, list the token in
+the file, and add a check of a key that the lock covers.`,
 		Example: "  fencekv txn changes.json",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -50,13 +50,13 @@ func AcquireCommand(a *cli.App) *cobra.Command {
 		Long: `Take the lock of a key, or of all keys under a prefix that ends in a slash.
 Renew and release it with the lease ID that is printed. To run a command under
 a lock, use fencekv lock, which does both.`,
-		Example: `  # Take a lock for 30 seconds, and write with the token that it prints.
+		Example: `  # Take a lock for 30 seconds, and set TOKEN to the token that it prints.
   fencekv acquire jobs/report --ttl 30s
-  fencekv put jobs/report draft --fence-token TOKEN
+  fencekv put jobs/report draft --fence-token "${TOKEN:?}"
 
   # Take it over when the lease expires. The first token is now refused.
   fencekv acquire jobs/report --wait 1m
-  fencekv put jobs/report late --fence-token TOKEN
+  fencekv put jobs/report late --fence-token "${TOKEN:?}"
   fencekv decisions --late`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),

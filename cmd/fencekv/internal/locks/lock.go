@@ -80,7 +80,7 @@ does not.
 
 The command runs without a shell, with this stdin and these variables:
   FENCEKV_LOCK         the name of the lock
-  FENCEKV_FENCE_TOKEN  its fencing token; every fencekv command inside sends it
+  FENCEKV_FENCE_TOKEN  its fencing token; fencekv commands inside write with it
   FENCEKV_SLOT         with --slots, the number of the slot, from 0
   FENCEKV_RUN          with --once-per or --run, the period's start or number
   FENCEKV_ADDR         the addresses of the nodes

@@ -152,7 +152,7 @@ func locksTouchCommand(a *cli.App) *cobra.Command {
 		Long: `Refuse older tokens from now on, without writing a value. This is for locks
 taken with --fence=write, where older tokens work until the new holder's first
 write.`,
-		Example:           "  fencekv locks touch jobs/report --fence-token TOKEN",
+		Example:           `  fencekv locks touch jobs/report --fence-token "${TOKEN:?}"`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -170,7 +170,7 @@ func locksReportCommand(a *cli.App) *cobra.Command {
 		Short: "Report that another store enforces --fence-token",
 		Long: `Report that another store, called POINT, enforces --fence-token for the lock
 NAME. fencekv locks show NAME lists what each store has reported.`,
-		Example:           "  fencekv locks report jobs/report postgres --fence-token TOKEN",
+		Example:           `  fencekv locks report jobs/report postgres --fence-token "${TOKEN:?}"`,
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -62,15 +62,15 @@ func PublishCommand(a *cli.App) *cobra.Command {
 		Short: "Upload a file to an object store, and point a key at it",
 		Long: `Upload a file to an object store, and point KEY at it. The upload goes to a new
 path and overwrites nothing. KEY is written with the token you give, or else
-under its own lock.
+under its own lock. With --no-lock, publish refuses to run without a token.
 
-So a late worker replaces nothing. It is refused with stale_owner, and its
-upload stays unused until fencekv gc deletes it.`,
+A late worker that gives its token replaces nothing. It is refused with
+stale_owner, and its upload stays unused until fencekv gc deletes it.`,
 		Example:           "  fencekv publish report.pdf reports/daily --bucket file:///srv/files",
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteFiles, cli.CompleteKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := a.CheckLock(args[1]); err != nil {
+			if err := cmp.Or(a.CheckNoLock(cmd), a.CheckLock(args[1])); err != nil {
 				return err
 			}
 			c, store, err := f.open(a, cmd)
@@ -98,6 +98,7 @@ upload stays unused until fencekv gc deletes it.`,
 		},
 	}
 	f.define(cmd, true)
+	cli.DefineNoLock(cmd)
 	cmd.Flags().StringVar(&contentType, "content-type", "", "`type` of the content, kept in the pointer")
 	return cmd
 }
