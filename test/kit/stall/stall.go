@@ -1,9 +1,9 @@
 // Package stall is the only way in which a failed test may run again. A witness must have seen the
 // machine stall during the failed run.
 //
-// The witness is a separate process that only sleeps and syncs a file. It never talks to the program
-// under test, so a program that freezes can't pass for a machine that stalls. Prefer simulated time
-// or a stopped clock, and use this package only for a real deadline of a real process.
+// The witness is a separate process that times its own sleeps and short tasks. It never talks to the
+// program under test, so a program that freezes can't pass for a machine that stalls. Prefer simulated
+// time or a stopped clock, and use this package only for a real deadline of a real process.
 package stall
 
 import (

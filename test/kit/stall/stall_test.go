@@ -1,5 +1,3 @@
-//go:build unix
-
 package stall
 
 import (
@@ -20,7 +18,7 @@ func stallWitness(t *testing.T) {
 	pid := shared.process.Process.Pid
 	err := syscall.Kill(pid, syscall.SIGSTOP)
 	_, waitErr := syscall.Wait4(pid, nil, syscall.WUNTRACED, nil)
-	<-time.After(Noticeable + 2*beat)
+	<-time.After(Noticeable + 2*beat + taskCost)
 	if err := errors.Join(err, waitErr, syscall.Kill(pid, syscall.SIGCONT)); err != nil {
 		t.Fatal(err)
 	}

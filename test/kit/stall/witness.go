@@ -8,15 +8,19 @@ import (
 	"os"
 	"os/exec"
 	"sync"
+	"syscall"
 	"time"
 )
 
 // witnessVariable turns a test binary into the witness, before any test or TestMain begins.
 const witnessVariable = "FENCEKV_TEST_WITNESS"
 
+// The witness wakes at each beat. But a scheduler favors a process that only sleeps, even while all
+// others starve. So the witness also does a short task now and then, as a node does for a request.
 const (
 	beat      = 20 * time.Millisecond
-	syncEvery = 200 * time.Millisecond
+	taskEvery = 400 * time.Millisecond
+	taskCost  = 20 * time.Millisecond // of processor time
 )
 
 func init() {
@@ -49,7 +53,7 @@ func measureStalls(input io.Reader, output io.Writer) error {
 		}
 	}()
 	var longest time.Duration
-	awake, synced := time.Now(), time.Now()
+	awake, worked := time.Now(), time.Now()
 	for {
 		asked := false
 		select {
@@ -59,15 +63,15 @@ func measureStalls(input io.Reader, output io.Writer) error {
 				return nil
 			}
 		}
-		if time.Since(synced) >= syncEvery {
-			_, err := file.WriteAt([]byte{0}, 0)
-			if err := errors.Join(err, file.Sync()); err != nil {
+		due := awake.Add(beat)
+		if time.Since(worked) >= taskEvery {
+			if err := doTask(file); err != nil {
 				return err
 			}
-			synced = time.Now()
+			worked, due = time.Now(), due.Add(taskCost)
 		}
 		now := time.Now()
-		longest = max(longest, now.Sub(awake)-beat)
+		longest = max(longest, now.Sub(due))
 		awake = now
 		if asked {
 			if _, err := fmt.Fprintln(output, int64(longest)); err != nil {
@@ -76,6 +80,20 @@ func measureStalls(input io.Reader, output io.Writer) error {
 			longest = 0
 		}
 	}
+}
+
+// doTask uses taskCost of processor time, and syncs a file.
+func doTask(file *os.File) error {
+	for end := processorTime() + taskCost; processorTime() < end; {
+	}
+	_, err := file.WriteAt([]byte{0}, 0)
+	return errors.Join(err, file.Sync())
+}
+
+func processorTime() time.Duration {
+	var used syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &used) // fails only for wrong arguments
+	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
 }
 
 // witness is the test's side of that program. One process serves all runs that overlap, and ends with

@@ -70,6 +70,7 @@ func startDriver(t *testing.T, w *world, kind clientKind) *driver {
 	must(t, err)
 	must(t, cmd.Start())
 	d.process = cmd.Process
+	favorSession(cmd.Process.Pid) // which ends with the driver
 	t.Cleanup(func() {
 		_ = cmd.Wait() // the end of the context has killed it
 		t.Logf("the driver has used %s of processor time", cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime())
