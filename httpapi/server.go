@@ -84,7 +84,10 @@ func New(cfg Config) (*Handler, error) {
 	h.states = store.Reader{Node: node, Store: h.answers.Store, Name: h.name, Access: h.access}
 	h.forwarder = store.NewForwarder(node, h.name, h.log, h.answers)
 	h.submitter = store.NewSubmitter(draining, node, h.access, h.schemas, h.forwarder)
-	h.locks = &locks.Handlers{Name: h.name, States: h.states, Submitter: h.submitter, Answers: h.answers, TerraformTTL: cfg.TerraformLockTTL}
+	h.locks = &locks.Handlers{
+		Name: h.name, States: h.states, Submitter: h.submitter, Answers: h.answers, TerraformTTL: cfg.TerraformLockTTL,
+		Now: h.access.Clock.Now,
+	}
 	h.links = newLinks(h)
 	h.routes = h.router(h.newGroups(&cfg).routes())
 	h.orderTreeWrites()

@@ -133,8 +133,8 @@ func (c *Call) QueryPage() (prefix, after string, limit int, err error) {
 const MaxSince = 100_000 * time.Hour
 
 // QueryTime returns a time in Unix milliseconds, or 0 if the query has none. A duration counts back
-// from now, by the clock of this node.
-func (c *Call) QueryTime(name string) (int64, error) {
+// from now.
+func (c *Call) QueryTime(name string, now time.Time) (int64, error) {
 	if !c.Query.Has(name) {
 		return 0, nil
 	}
@@ -145,7 +145,7 @@ func (c *Call) QueryTime(name string) (int64, error) {
 	if err != nil {
 		return 0, problem.Invalid(name, "must be a duration such as 24h, or a time such as 2026-01-31T08:00:00Z")
 	}
-	return time.Now().Add(-ago).UnixMilli(), nil
+	return now.Add(-ago).UnixMilli(), nil
 }
 
 // IsDryRun reports whether r only asks what would happen.

@@ -24,7 +24,7 @@ func (h *Handlers) ListChanges(w http.ResponseWriter, c *call.Call) error {
 	prefix, prefixErr := c.QueryPrefix("prefix")
 	after, _, afterErr := c.QueryNumber("after")
 	before, paged, beforeErr := c.QueryNumber("before")
-	sinceMs, sinceErr := c.QueryTime("since")
+	sinceMs, sinceErr := c.QueryTime("since", h.Access.Clock.Now())
 	limit, limitErr := c.QueryLimit()
 	scope, scopeErr := queryScope(c)
 	if err := cmp.Or(prefixErr, afterErr, beforeErr, sinceErr, limitErr, scopeErr); err != nil {

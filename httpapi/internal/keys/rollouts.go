@@ -32,7 +32,7 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 	}
 	mayRead := func(key string) bool { return state.Allows(c.Who, fsm.RightRead, key) }
 	status := rollouts.Query{
-		Prefix: prefix, MayRead: mayRead, Limit: limit, Stages: stages,
+		Prefix: prefix, MayRead: mayRead, Limit: limit, Stages: stages, Now: h.Access.Clock.Now(),
 		Index: &h.reports, Written: writtenReports(c.Context(), h.Watches.Node),
 	}.Status(state)
 	status.HeldBy = rollouts.HeldBy(state, prefix)
@@ -102,7 +102,7 @@ func (h *Handlers) ListRollouts(w http.ResponseWriter, c *call.Call) error {
 		}
 	}
 	page := &wire.Rollouts{Rollouts: []wire.Rollout{}, More: int64(len(all) - list.Items), Read: read}
-	trees, causes := rollouts.Trees(state, mayRead)
+	trees, causes := rollouts.Trees(state, h.Access.Clock.Now(), mayRead)
 	page.Causes = causes
 	page.Unseen, page.MoreUnseen = h.Unseen.List(state, c.Who, "")
 	page.Trees, page.MoreTrees = trees[:min(limit, len(trees))], int64(max(0, len(trees)-limit))

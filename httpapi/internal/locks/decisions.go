@@ -16,7 +16,7 @@ import (
 
 // ListDecisions returns a page of the evidence log, newest first unless order=asc.
 func (h *Handlers) ListDecisions(w http.ResponseWriter, c *call.Call) error {
-	wanted, err := decisionFilter(c)
+	wanted, err := decisionFilter(c, h.Now())
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (h *Handlers) ListDecisions(w http.ResponseWriter, c *call.Call) error {
 }
 
 // decisionFilter returns a function that reports whether the query asks for a decision.
-func decisionFilter(c *call.Call) (func(*fsm.Decision) bool, error) {
+func decisionFilter(c *call.Call, now time.Time) (func(*fsm.Decision) bool, error) {
 	resource, err := c.QueryPrefix("resource")
 	if err != nil {
 		return nil, err
@@ -95,7 +95,7 @@ func decisionFilter(c *call.Call) (func(*fsm.Decision) bool, error) {
 	if len(codes) > maxCodes {
 		return nil, problem.Invalid("code", "must have at most %d codes", maxCodes)
 	}
-	earliest := time.Now().Add(-since).UnixMilli()
+	earliest := now.Add(-since).UnixMilli()
 	return func(d *fsm.Decision) bool {
 		return (len(codes) == 0 || slices.Contains(codes, string(d.Code))) &&
 			(outcome == "" || (outcome == wire.Refused) == (d.Outcome == fsm.OutcomeRefused)) &&

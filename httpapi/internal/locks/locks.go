@@ -22,7 +22,8 @@ type Handlers struct {
 	States       store.Reader
 	Submitter    *store.Submitter
 	Answers      *answer.Sender
-	TerraformTTL time.Duration // Config.TerraformLockTTL
+	TerraformTTL time.Duration    // Config.TerraformLockTTL
+	Now          func() time.Time // to compare with the times in the store
 }
 
 // AcquireLock takes a lock, or waits for it.

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/internal/expiry"
 	"github.com/fencekv/fencekv/internal/state/jobs"
 )
 
@@ -35,7 +36,7 @@ func (jobCollector) Describe(to chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (c jobCollector) Collect(to chan<- prometheus.Metric) {
 	s, _ := c.node.Stale()
-	worst, count := worstJobs(s, time.Now())
+	worst, count := worstJobs(s, expiry.ClockOf(c.node).Now())
 	to <- prometheus.MustNewConstMetric(jobCount, prometheus.GaugeValue, float64(count))
 	for _, job := range worst {
 		last := 0.0

@@ -3,6 +3,7 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/fencekv/fencekv/httpapi/internal/expiry"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
@@ -31,7 +32,7 @@ func (treeCollector) Describe(to chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (c treeCollector) Collect(to chan<- prometheus.Metric) {
 	s, _ := c.node.Stale()
-	trees, causes := rollouts.Trees(s, func(string) bool { return true })
+	trees, causes := rollouts.Trees(s, expiry.ClockOf(c.node).Now(), func(string) bool { return true })
 	to <- prometheus.MustNewConstMetric(followedTrees, prometheus.GaugeValue, float64(len(trees)))
 	to <- prometheus.MustNewConstMetric(rolloutCache, prometheus.GaugeValue, float64(rollouts.CacheBytes()))
 	counted := map[[2]string]float64{}

@@ -128,7 +128,7 @@ func (f *largeFleet) poll(prefix string) *wire.RolloutStatus {
 	}.Status(f.s)
 }
 
-func (f *largeFleet) scrape() { rollouts.Trees(f.s, readsAll) }
+func (f *largeFleet) scrape() { rollouts.Trees(f.s, time.Now(), readsAll) }
 
 func (f *largeFleet) readMeta() {
 	rollouts.NewOutcomes(f.s).FailedVersions(f.s.Entry(sharedLayer + "size"))

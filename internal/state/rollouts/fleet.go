@@ -59,11 +59,15 @@ type service struct {
 }
 
 // Collect reads all reports in the store. A consumer of several prefixes reports under only one.
-func Collect(s *fsm.State) *Fleet { return collectFrom(s, s.Entries(wire.RolloutPrefix, "")) }
+func Collect(s *fsm.State) *Fleet { return collectAt(s, time.Now()) }
 
-func collectFrom(s *fsm.State, entries iter.Seq[*fsm.Entry]) *Fleet {
+func collectAt(s *fsm.State, now time.Time) *Fleet {
+	return collectFrom(s, now, s.Entries(wire.RolloutPrefix, ""))
+}
+
+func collectFrom(s *fsm.State, now time.Time, entries iter.Seq[*fsm.Entry]) *Fleet {
 	f := &Fleet{
-		s: s, nowMs: time.Now().UnixMilli(), past: past{s: s, layers: map[string]*layerPast{}},
+		s: s, nowMs: now.UnixMilli(), past: past{s: s, layers: map[string]*layerPast{}},
 		changes: map[string]*changes{}, rollouts: map[string][]*rollout{}, comparisons: map[string]*comparison{},
 		vouched: map[string]version{}, records: map[recordAt]*Record{},
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -166,7 +167,7 @@ func homeOf(key string) (string, bool) {
 }
 
 // collectHomes is Collect for some homes.
-func collectHomes(s *fsm.State, names []string) *Fleet {
+func collectHomes(s *fsm.State, now time.Time, names []string) *Fleet {
 	var entries []*fsm.Entry
 	slices.Sort(names)
 	for _, name := range names {
@@ -177,5 +178,5 @@ func collectHomes(s *fsm.State, names []string) *Fleet {
 		}
 	}
 	slices.SortFunc(entries, func(a, b *fsm.Entry) int { return strings.Compare(a.Key, b.Key) }) // homes can be nested
-	return collectFrom(s, slices.Values(entries))
+	return collectFrom(s, now, slices.Values(entries))
 }

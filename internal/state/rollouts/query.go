@@ -1,6 +1,8 @@
 package rollouts
 
 import (
+	"time"
+
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -11,6 +13,9 @@ type Query struct {
 	MayRead func(key string) bool
 	Limit   int  // of the consumers that are listed
 	Stages  bool // adds Fleet.Progress
+
+	// Now is compared with the times in the store. Default: this machine's clock.
+	Now time.Time
 
 	// With both of these, Status needs no walk over all reports.
 	Index   *Index
@@ -27,12 +32,15 @@ func (q Query) Status(s *fsm.State) *wire.RolloutStatus {
 	if q.Index == nil {
 		q.Index = &Index{}
 	}
+	if q.Now.IsZero() {
+		q.Now = time.Now()
+	}
 	own, failing := q.Index.choose(s, q.Prefix, q.Written)
-	f := collectHomes(s, own)
+	f := collectHomes(s, q.Now, own)
 	status := q.statusIn(f)
 	hasFailures := len(status.Causes) > 0 || len(f.comparisons) > 0
 	if hasFailures && len(failing) > 0 {
-		return q.statusIn(collectHomes(s, append(own, failing...)))
+		return q.statusIn(collectHomes(s, q.Now, append(own, failing...)))
 	}
 	return status
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -93,7 +94,7 @@ func writtenIn(s *fsm.State) rollouts.Written {
 
 func compareWithWholeFleet(s *fsm.State, q rollouts.Query) string {
 	withOthers := func(status *wire.RolloutStatus) []any {
-		trees, causes := rollouts.Trees(s, q.MayRead)
+		trees, causes := rollouts.Trees(s, time.Now(), q.MayRead)
 		return []any{status, trees, causes, rollouts.NewOutcomes(s).FailedVersions(s.Entry("cfg/all/a"))}
 	}
 	var want []any

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -15,8 +16,8 @@ import (
 //
 // A consumer counts for the prefixes that it names, and for unfinished rollouts that concern it. So one
 // refusal doesn't show in all trees above its own.
-func Trees(s *fsm.State, mayRead func(key string) bool) ([]wire.FollowedTree, []wire.Cause) {
-	f, v := Collect(s), viewer(mayRead)
+func Trees(s *fsm.State, now time.Time, mayRead func(key string) bool) ([]wire.FollowedTree, []wire.Cause) {
+	f, v := collectAt(s, now), viewer(mayRead)
 	byPrefix := map[string][]*instance{}
 	for _, i := range f.instances {
 		p := i.newest()

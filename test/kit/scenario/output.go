@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
@@ -66,7 +67,7 @@ func (w *world) printStages(s *step) {
 }
 
 func (w *world) printTrees(s *step) {
-	trees, causes := rollouts.Trees(w.s, viewer(s))
+	trees, causes := rollouts.Trees(w.s, time.Now(), viewer(s))
 	for _, t := range trees {
 		w.print(t.Prefix, t.State+":", w.fields(t.Counts), w.fields(t, "Prefix", "State", "Revision", "Counts", "Change", "Refusal"))
 	}
