@@ -7,6 +7,7 @@
 //
 // fencekv.d.ts describes every method. This file turns them into requests, and lib/ does the rest.
 
+import { checkRollbackTarget, checkWriteOptions } from "./lib/conditions.js";
 import { Config } from "./lib/config.js";
 import { consume } from "./lib/consumer.js";
 import { documentsOf, parseDocument } from "./lib/document.js";
@@ -120,7 +121,8 @@ export class Client {
     }
   }
 
-  async erase(key, options) {
+  async erase(key, options, ...extra) {
+    checkWriteOptions(options, extra);
     return this.#write(post(pathOf("erase", key)), options);
   }
 
@@ -132,11 +134,13 @@ export class Client {
     return this.#write({ ...post(pathOf("policies", prefix), change), method: "PUT" }, options);
   }
 
-  async put(key, value, options) {
+  async put(key, value, options, ...extra) {
+    checkWriteOptions(options, extra);
     return this.#write({ method: "PUT", path: pathOf("kv", key), body: encode(value) }, options);
   }
 
   async putWithTtl(key, value, { ttlMs, contentType, ifRevision, ...options } = {}) {
+    checkWriteOptions(options, []);
     return this.#write(ttlRequest(key, encode(value), { ttlMs, contentType, ifRevision }), options);
   }
 
@@ -152,11 +156,13 @@ export class Client {
     return new Registration(this.#nodes, this.#turns, key, put, { ttlMs, onError, signal });
   }
 
-  async delete(key, options) {
+  async delete(key, options, ...extra) {
+    checkWriteOptions(options, extra);
     return this.#write({ method: "DELETE", path: pathOf("kv", key) }, options);
   }
 
-  async txn(transaction, options) {
+  async txn(transaction, options, ...extra) {
+    checkWriteOptions(options, extra);
     return this.#write({ ...txnRequest(transaction), scope: transaction.resource }, options);
   }
 
@@ -164,12 +170,13 @@ export class Client {
     return (await this.#ask(txnRequest(transaction), { "dry-run": true }, options)).refusals;
   }
 
-  async rollback(prefix, target, options) {
-    return this.#write(post(pathOf("rollback", prefix), { ...target }), options);
+  async rollback(prefix, target, options, ...extra) {
+    checkWriteOptions(options, extra);
+    return this.#write(rollbackRequest(prefix, target), options);
   }
 
   async checkRollback(prefix, target, options) {
-    return this.#ask(post(pathOf("rollback", prefix), { ...target }), { "dry-run": true }, options);
+    return this.#ask(rollbackRequest(prefix, target), { "dry-run": true }, options);
   }
 
   async writeOnly(keys, options) {
@@ -261,8 +268,10 @@ export class Client {
     return this.#write(request, { requestId: await randomId(), ...options });
   }
 
-  async revoke(resource, { token, ...options } = {}) {
-    return this.#write({ ...post(pathOf("revoke", resource)), query: { token } }, options);
+  async revoke(resource, options = {}, ...extra) {
+    checkWriteOptions(options, extra);
+    const { token, ...others } = options;
+    return this.#write({ ...post(pathOf("revoke", resource)), query: { token } }, others);
   }
 
   async fenced(key, options) {
@@ -420,6 +429,11 @@ function txnRequest(transaction) {
   const ops = transaction.ops.map(({ value, ...op }) =>
     value instanceof Uint8Array ? { ...op, valueBase64: btoa(latin1(value)) } : { ...op, value });
   return post("/v1/txn", { ...transaction, ops });
+}
+
+function rollbackRequest(prefix, target) {
+  checkRollbackTarget(target);
+  return post(pathOf("rollback", prefix), { ...target });
 }
 
 async function defaultHolder() {

@@ -1,5 +1,6 @@
 // Turns keys, values and fields into requests, and reads responses.
 
+import { checkField } from "./conditions.js";
 import { invalid } from "./errors.js";
 
 // Nodes of older releases name no store.
@@ -18,15 +19,6 @@ export function pathOf(route, name) {
 export function post(path, fields) {
   const headers = fields && { "Content-Type": "application/json" };
   return { method: "POST", path, headers, body: JSON.stringify(fields, checkField) };
-}
-
-// JSON turns NaN into null, and a node takes null for a field that was left out. So a broken
-// condition would become no condition.
-function checkField(name, value) {
-  if (/^if[A-Z]/.test(name) && JSON.stringify(value) === "null") {
-    throw invalid(`${name} is ${value}.\nGive it a valid value, or leave it out.`);
-  }
-  return value;
 }
 
 export function present(fields) {

@@ -1,4 +1,5 @@
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
+import { checkWriteOptions } from "./conditions.js";
 import { briefId, jsonOf, pathOf, post } from "./encoding.js";
 import { errorOf, LockLostError } from "./errors.js";
 import { Deadline, onAbort, pauseSince, startTimer, within } from "./time.js";
@@ -63,17 +64,19 @@ export class Lock {
     return Math.max(0, Math.floor(this.#lastsMs - this.#sent.elapsedMs));
   }
 
-  async put(key, value, options) {
+  async put(key, value, options, ...extra) {
+    checkWriteOptions(options, extra);
     return this.#guard(options, (token) => this.#client.put(key, value, { ...options, token }));
   }
 
-  async delete(key, options) {
+  async delete(key, options, ...extra) {
+    checkWriteOptions(options, extra);
     return this.#guard(options, (token) => this.#client.delete(key, { ...options, token }));
   }
 
-  async txn(ops, options) {
+  async txn(ops, options, ...extra) {
     return this.#guard(options, (token) =>
-      this.#client.txn({ resource: this.resource, tokens: [token], ops }, options));
+      this.#client.txn({ resource: this.resource, tokens: [token], ops }, options, ...extra));
   }
 
   async release(options) {
