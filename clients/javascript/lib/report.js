@@ -40,7 +40,7 @@ export class Reporter {
     this.hasValues ||= state === "healthy";
     const text = JSON.stringify(report);
     const pressing = state !== "healthy";
-    const put = { ...this.#put(text), report: { text, pressing } };
+    const put = { ...this.#put(text), report: { text, pressing, renews: state === "trying" } };
     if (this.#registration) {
       Registration.replace(this.#registration, put);
     } else {

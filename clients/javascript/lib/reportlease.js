@@ -7,11 +7,13 @@ import { LINGER_MS, PATIENT, REPORT_LATE_MS, REPORT_PACE, REPORT_PASSES_MS } fro
 
 const UPDATE_TIMEOUT_MS = 10_000; // then an update may be lost, and a new lease replaces it
 const OVERTAKE_MS = 500; // the same for one that holds up a pressing report
+const EARLY_RENEWAL_MS = 3000; // the program waits no longer for its report
 
 /**
  * @typedef {object} StatusReport
  * @property {string} text
  * @property {boolean} pressing a rollout must get it even if the consumer crashes next
+ * @property {boolean} renews the program may block the event loop next, and needs the whole TTL
  *
  * @typedef {(request: object, end: AbortController, job: "put" | "renewal", options: object)
  *   => Promise<any>} SendForReport Returns nothing when its time is over.
@@ -62,7 +64,7 @@ export class ReportLease {
    * only if it changes the stored value, because the key otherwise keeps its token.
    * @param {StatusReport} report @param {import("./hedge.js").Stay} stay
    */
-  async update({ text, pressing }, stay) {
+  async update({ text, pressing, renews }, stay) {
     if (until(this.lateAt) === 0) return false;
     // Without If-Match, an expired token would create a lasting key below cluster level 3.
     const headers =
@@ -78,12 +80,26 @@ export class ReportLease {
     const options = { stay, pace, limitMs: UPDATE_TIMEOUT_MS, warns: pressing };
     try {
       const request = { ...put, requestId: await randomId() };
-      return Boolean(await this.#send(request, end, "put", options));
+      const updated = this.#send(request, end, "put", options);
+      const renewed = renews && this.#renewEarly(end, stay);
+      if (!(await updated)) return false;
+      await renewed;
+      return true;
     } catch {
       return false;
     } finally {
       for (const stop of stops) stop();
+      if (renews) end.abort();
     }
+  }
+
+  /**
+   * The regular renewals keep their times, and notice whatever makes this one fail.
+   * @param {AbortController} end @param {import("./hedge.js").Stay} stay
+   */
+  async #renewEarly(end, stay) {
+    const options = { stay, limitMs: EARLY_RENEWAL_MS, warns: false };
+    await this.#send(this.#renewal(), end, "renewal", options).catch(() => {});
   }
 
   /** @param {(answer: any) => void} onRenewal */
@@ -107,8 +123,11 @@ export class ReportLease {
     if (this.stopped.aborted || limitMs <= 0) return undefined;
     const passes = REPORT_PASSES_MS.map((ms) => performance.now() + ms - sent.elapsedMs);
     const stay = { until: () => this.lateAt, busyUntil: Infinity, canWait: () => false };
-    const renewal = post(pathOf("renew", this.#key), { leaseId: this.#grant.leaseId });
     const options = { stay, limitMs, traffic: { ...PATIENT, passes } };
-    return this.#send(renewal, this.#stopped, "renewal", options);
+    return this.#send(this.#renewal(), this.#stopped, "renewal", options);
+  }
+
+  #renewal() {
+    return post(pathOf("renew", this.#key), { leaseId: this.#grant.leaseId });
   }
 }

@@ -25,7 +25,7 @@ var reportCases = []loadCase{
 	},
 	{"a refused update takes a new lease at once", "follow", 3, 9000, append(changesAt(2000), fault{fenced, "123", 2000, 2008}), []limit{
 		onlyAt("1"), leases(2), stored("trying", 2000, 2050), stored("healthy", 2000, 2100), renewedEvery(5100, 8500),
-		atMost(1, kinds("renew"), 0, 9000),
+		atMost(1, kinds("renew"), 2008, 9000), // JavaScript also renews along with trying
 	}},
 	{"a slow healthy report gets no copy", "follow", 3, 9000, append(changesAt(500), fault{slowHealthy, "1", 500, 9000}), []limit{
 		onlyAt("1"), leases(1), stored("healthy", 4500, 4600), atMost(0, connections, 500, 9000),
