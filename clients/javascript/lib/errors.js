@@ -1,11 +1,13 @@
 // The errors that callers get, and those of single attempts.
 
 import { lacksFile } from "./files.js";
-import { OWN_VIA } from "./runtime.js";
+import { Deno, OWN_VIA } from "./runtime.js";
 
 const LOCK_LOST_CODES = ["stale_owner", "token_retired", "not_holder", "lock_lost"];
 const UNTRUSTED_CODES = /^CERT_|^UNABLE_TO_(GET|VERIFY)_|SELF_SIGNED_CERT|^ERR_TLS_CERT_ALTNAME/;
-const UNTRUSTED_IN_DENO = /: invalid peer certificate: /; // its fetch gives no code
+// Deno's fetch gives no code. The text only improves the error, because a write that fails so is in
+// doubt there anyway.
+const UNTRUSTED_IN_DENO = /: invalid peer certificate: /;
 
 export class FencekvError extends Error {
   constructor(problem, { requestBase, ...options } = /** @type {any} */ ({})) {
@@ -52,7 +54,7 @@ export function failureOf(endpoint, cause, unsent = false) {
   if (cause instanceof FencekvError) return cause;
   const reason = cause?.cause ?? cause;
   const why = reason?.code ?? reason?.message;
-  if (UNTRUSTED_CODES.test(reason?.code) || UNTRUSTED_IN_DENO.test(why)) {
+  if (UNTRUSTED_CODES.test(reason?.code) || (Deno && UNTRUSTED_IN_DENO.test(why))) {
     const detail = `The certificate of ${endpoint} is not trusted (${why}).\n` +
       "Check the address, and pass the file of your CA as cacert or in FENCEKV_CACERT.";
     return errorOf({ code: "bad_endpoint", title: "Not trusted", detail }, { cause });

@@ -19,6 +19,7 @@ import { mayHaveApplied } from "./retries.js";
 import { OWN_VIA, RESENDS_SILENTLY } from "./runtime.js";
 import { Deadline, pauseSince, sleep, Stopwatch, until } from "./time.js";
 import { TRAFFIC } from "./traffic.js";
+import { fetchUncached } from "./uncached.js";
 
 const MAX_BRIEF_TIMEOUT_MS = 10_000; // later attempts would find no record
 const MAX_BASE_AGE_MS = 5000; // the store keeps its records of requests for at least 15 s
@@ -387,7 +388,8 @@ export class Nodes {
     const direct = !this.#fetch && this.#direct.fetchFor(endpoint, lane, exchange);
     if (direct) return direct;
     const send = this.#fetch ?? fetch;
-    return (url, init) => send(url.href, { ...init, signal: exchange.signal, redirect: "manual" });
+    return (url, init) =>
+      fetchUncached(send, url.href, { ...init, signal: exchange.signal, redirect: "manual" });
   }
 
   async #refreshSecret() {

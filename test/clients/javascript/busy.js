@@ -19,6 +19,10 @@ export default {
   "a handshake that nobody waits for lets the program exit": program("exit"),
   "fetch is used only if the program has configured it": program(isNode ? "fetch" : "proxy"),
 
+  async "frameworks, slow reloads and error texts do no harm"({ signal }) {
+    await run(runtime[0], ["hosts.js"], { signal });
+  },
+
   async "a response may end later than its last byte"() {
     const unexported = "./node_modules/fencekv/lib/incoming.js";
     const { IncomingResponse } = await import(unexported);

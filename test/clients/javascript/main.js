@@ -8,6 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
 import busy from "./busy.js";
 import cluster from "./cluster.js";
+import conditions from "./conditions.js";
 import config from "./config.js";
 import connections from "./connections.js";
 import documents from "./document.js";
@@ -29,6 +30,7 @@ if (isNode) {
 // The guide says that these runtimes lack these features.
 if (!isNode) Reflect.deleteProperty(endpoints, "the first address of a name hangs");
 if (!isNode) Reflect.deleteProperty(connections, "each rule holds in a simulated network");
+if (!isNode) Reflect.deleteProperty(busy, "frameworks, slow reloads and error texts do no harm");
 if (!isNode) Reflect.deleteProperty(busy, "a pause costs no connection"); // they don't tell
 if (versions.deno) {
   Reflect.deleteProperty(connections, "a call that gives up leaves its handshake to the next one");
@@ -39,6 +41,7 @@ if (versions.deno) {
 // The stories with short leases begin after the rush of starting the clusters.
 const stories = Object.entries({
   ...cluster, ...endpoints, ...requests, ...stores, ...history, ...documents, ...watches,
+  ...conditions,
   ...connections,
   ...config, ...register, ...busy, ...locks,
 });
