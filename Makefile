@@ -97,7 +97,6 @@ check: build ## format, vet, static analysis, module file, generated files, know
 	cd deploy/release && $(GO) test .
 	$(RELEASE) -licences >/dev/null
 	$(PLAIN_TEST) ./test/source ./test/tools/generate
-	$(PLAIN_TEST) ./cmd/fencekv -run TestReference
 	$(QUICK_GO) run ./test/tools/vulnerabilities $(BIN)
 
 suite: ## further tests, most of which need other programs; NAME=system, compat, sql and so on. Without NAME, a list

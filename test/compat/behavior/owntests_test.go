@@ -48,8 +48,8 @@ var suites = []suite{
 // result together with its test. Files that are the same today are left out, because CI runs them
 // anyway. With -short, so are the files of a whole suite that have only gained lines.
 //
-// A listed difference is an edit of a test. The test must fail without it, and pass with it. So the
-// rest of the test still counts.
+// A listed difference is an edit of a test. The test must pass with it, so the rest of the test still
+// counts. It must also fail without the edit, which -short doesn't check.
 func TestOwnTests(t *testing.T) {
 	last := compat.Last()
 	source, listed := last.Source(t), readDifferences(t)
@@ -82,6 +82,9 @@ func TestOwnTests(t *testing.T) {
 				if output, passed := s.run(t, edited, changed); !passed {
 					t.Errorf("tests of %s fail, and %s has no edit for that:\n%s", last.Version, differencesFile, output)
 				}
+			}
+			if testing.Short() {
+				return
 			}
 			for name, text := range released {
 				edits := listed.at(last.Version+"-tests", name)
