@@ -103,7 +103,7 @@ func (g groups) routes() []route {
 		{"/v1/release/", anySegments, []endpoint{
 			{
 				method: "POST", serve: g.locks.ReleaseLock, needs: onResource(fsm.RightLock), traits: call.KeepsLease,
-				headers: []string{"Idempotency-Key", "Request-Id", "Request-Base"},
+				headers: []string{"Idempotency-Key", "Request-Id", "Request-Base", "Change-Reason"},
 			},
 		}},
 		{"/v1/revoke/", anySegments, []endpoint{

@@ -763,6 +763,7 @@ paths:
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/RequestId'
         - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
       requestBody:
         required: true
         content:

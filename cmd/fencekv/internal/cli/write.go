@@ -214,8 +214,11 @@ func (a *App) locked(ctx context.Context, c *Caller, key string, wait time.Durat
 
 func (a *App) holdLock(ctx context.Context, c *Caller, key string, wait time.Duration, reason string, work func(*client.Lease) error) error {
 	ttl := max(a.Flags.Timeout+5*time.Second, client.MinTTL)
-	lease, err := c.Lock(Shown(ctx, wire.RouteAcquire+wire.KeyPath(key), ""), key, client.LockOptions{
-		Holder: DefaultHolder(a), TTL: ttl, Wait: wait, Reason: cmp.Or(a.Flags.emptyTokenReason(), reason),
+	ownReason := a.Flags.emptyTokenReason()
+	renewing, stopRenewing := context.WithCancel(ctx)
+	defer stopRenewing()
+	lease, err := c.Lock(Shown(renewing, wire.RouteAcquire+wire.KeyPath(key), ""), key, client.LockOptions{
+		Holder: DefaultHolder(a), TTL: ttl, Wait: wait, Reason: cmp.Or(ownReason, reason),
 	})
 	if err != nil {
 		return &lockError{fmt.Errorf("take the lock of %s: %w", key, err)}
@@ -223,7 +226,14 @@ func (a *App) holdLock(ctx context.Context, c *Caller, key string, wait time.Dur
 	err = work(lease)
 	release := Shown(context.WithoutCancel(ctx), wire.RouteRelease+wire.KeyPath(key), "")
 	defer a.Progress.Show("releasing the lock " + key)()
-	if failed := lease.Release(release); failed != nil && !LeaseOver(failed) {
+	var failed error
+	if ownReason == "" {
+		failed = lease.Release(release)
+	} else { // the store forgets the reason of an acquire that had to wait, so the release repeats it
+		stopRenewing()
+		failed = c.releaseWithReason(release, lease, ownReason)
+	}
+	if failed != nil && !LeaseOver(failed) {
 		Notef(a, "fencekv: the lock of %s was not released, and expires in %s: %v\n", key, ttl, failed)
 	}
 	return err
