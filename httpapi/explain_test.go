@@ -17,7 +17,7 @@ func TestTokenOfAnotherLock(t *testing.T) {
 	a := s.acquire("deploy", "A")
 	token := "Fence-Token: " + wire.FormatNumber(a.Token)
 	p := s.do("PUT", "/v1/kv/app/version", "1.2", token).is(422, wire.Refused).fails(wire.CodeTokenNotIssued)
-	want := `the lock "deploy" does not cover app/version. Lock app/version or app/, or write without a token`
+	want := `the lock "deploy" does not cover app/version. Lock app/version or app/, or write without a token, which is not fenced`
 	if p.Detail != want || p.IssuedFor != "deploy" {
 		t.Errorf("%q, want %q", p.Detail, want)
 	}

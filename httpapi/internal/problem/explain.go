@@ -154,9 +154,9 @@ func notIssuedReason(d *fsm.Decision, subject string) string {
 		return fmt.Sprintf("token %d is newer than every token issued for %q", d.Token, subject)
 	}
 	if d.IssuedFor != "" {
-		return fmt.Sprintf("the lock %q does not cover %s. Lock %s, or write without a token", d.IssuedFor, subject, wire.LocksFor(subject))
+		return fmt.Sprintf("the lock %q does not cover %s. Lock %s, or write without a token, which is not fenced", d.IssuedFor, subject, wire.LocksFor(subject))
 	}
-	return fmt.Sprintf("no lock that covers %s has token %d. The token belongs to another lock, or its lock ended long ago. Lock %s, or write without a token",
+	return fmt.Sprintf("no lock that covers %s has token %d. The token belongs to another lock, or its lock ended long ago. Lock %s, or write without a token, which is not fenced",
 		subject, d.Token, wire.LocksFor(subject))
 }
 
