@@ -4224,6 +4224,12 @@ components:
           items: {type: integer, format: int64}
           description: The same for the last keys with which it was healthy.
         tried: {$ref: '#/components/schemas/Tried'}
+        hasCheck: {type: boolean, description: It runs a health check.}
+        sick:
+          type: boolean
+          description: >-
+            Only in a refusal: its cause is the health check, and not a refusal of values. The
+            reason then begins with `fails its health check: `.
 
     ConsumerCounts:
       type: object

@@ -68,6 +68,12 @@ type ConsumerReport struct {
 	Held        []uint64 `json:"held,omitempty"`        // see Admission; of the keys at Revision
 	RunningHeld []uint64 `json:"runningHeld,omitempty"` // the same of those at Running
 	Tried       *Tried   `json:"tried,omitempty"`       // nil if all keys make a difference to it
+
+	HasCheck bool `json:"hasCheck,omitempty"` // it runs a health check
+
+	// Sick is set only in a refusal whose cause is the health check, and not a refusal of values. Its Reason is
+	// "fails its health check: DETAIL", so that older nodes and pipelines show the cause too.
+	Sick bool `json:"sick,omitempty"`
 }
 
 // Consumer is an instance of a program across its restarts, with the state that it has for one prefix. If it has
