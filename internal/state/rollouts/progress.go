@@ -47,7 +47,7 @@ func (sc *scope) progress(all []judged) *wire.StageProgress {
 	if sc.s.Level() >= fsm.Level5 {
 		p.Services = &wire.StageServices{}
 	}
-	if sc.rollout.allowsStops() {
+	if sc.rollout.Policy() == SurvivorTrial {
 		p.Trials.Survivors = []wire.Survivors{}
 	}
 	if !sc.rollout.holdsBack() {
@@ -70,16 +70,25 @@ func (sc *scope) progress(all []judged) *wire.StageProgress {
 	if p.Failure != "" {
 		return p
 	}
-	if sc.rollout.RepeatTrial && !p.Untested {
-		sc.fillPlaces(p, places, cohorts)
-	}
-	if !sc.rollout.RepeatTrial || p.Trials.Unfilled == 0 && !p.Untested {
-		sc.rollout.Stages.fill(p, cohorts)
-	}
+	sc.fillStage(p, places, cohorts)
 	if p.Untested && !sc.rollout.KnowsUnrelated { // that pipeline would open the next stage
 		p.Failure = "the consumers that had the change have failed"
 	}
 	return p
+}
+
+// fillStage adds to p who must be admitted next. Successors go first.
+func (sc *scope) fillStage(p *wire.StageProgress, places []place, cohorts []*cohort) {
+	if sc.rollout.Policy().HasSuccessors() {
+		if p.Untested {
+			return
+		}
+		sc.fillPlaces(p, places, cohorts)
+		if p.Trials.Unfilled > 0 {
+			return
+		}
+	}
+	sc.rollout.Stages.fill(p, cohorts)
 }
 
 // countStage counts the admitted consumers in p, and returns all by their service. The place of one that has

@@ -39,11 +39,8 @@ type Record struct {
 	// KnowsUnrelated says that the pipeline undoes nothing for a consumer that is wire.Consumer.Unrelated.
 	KnowsUnrelated bool `json:"knowsUnrelated,omitempty"`
 
-	// RepeatTrial says that an end without a reported failure proves nothing, see trials.go. It needs Level6.
+	// These two store the Policy. Use its methods instead.
 	RepeatTrial bool `json:"repeatTrial,omitempty"`
-
-	// AllowsStops says that an orderly stop is never a second end, see stops.go. It needs RepeatTrial. Nodes of 0.7.0
-	// ignore it, so admission must not depend on it.
 	AllowsStops bool `json:"allowsStops,omitempty"`
 
 	Stages *Stages `json:"stages,omitempty"` // nil if all consumers get the change at once
@@ -181,9 +178,9 @@ func readStoredAt(s *fsm.State, prefix string, revision uint64) (*Record, *fsm.V
 		r.Stages = new(*r.Stages)
 	}
 	if s.Level() < fsm.Level6 { // older nodes must come to the same result
-		r.RepeatTrial = false
+		r.SetPolicy(SingleTrial)
 	}
-	if r.Stages != nil && !r.RepeatTrial {
+	if r.Stages != nil && !r.Policy().HasSuccessors() {
 		r.Stages.Successors = nil
 	}
 	if r.EndedBy == "" {

@@ -35,7 +35,7 @@ type Stages struct {
 	Services map[string]uint64 `json:"services,omitempty"`
 
 	// Successors are admitted too. It has the revision at which each one's report was created, and that of the report
-	// whose place it took, or 0 if that is not known. It needs Record.RepeatTrial.
+	// whose place it took, or 0 if that is not known. It needs a Policy with successors.
 	Successors map[uint64]uint64 `json:"successors,omitempty"`
 
 	// Deleted has the keys that the change deletes, without the prefix. The store forgets deleted keys, and
@@ -126,7 +126,7 @@ func (r *Record) OpenNextStage(p *wire.StageProgress, revision uint64) {
 	r.Phase = wire.PhaseRolling
 	st.Number++
 	st.Chosen, st.Places = revision, p.Admitted+p.Unaffected
-	if r.RepeatTrial { // they may still get successors
+	if r.Policy().HasSuccessors() { // they may still get successors
 		st.Places += p.Vacant
 	}
 }

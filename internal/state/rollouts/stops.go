@@ -8,7 +8,7 @@ import (
 )
 
 // Cron tasks, migrations and recycled workers stop in good order all the time. So does a service whose liveness
-// probe fails with a bad value. With Record.AllowsStops, time tells them apart:
+// probe fails with a bad value. In a SurvivorTrial, time tells them apart:
 //
 //  1. An orderly stop is never a second end, and doesn't begin the bake again.
 //  2. In each admitted service that ran before the change, one process must outlast the bake. Nodes list the
@@ -16,11 +16,9 @@ import (
 //  3. After its first successor, a place goes only to processes that have started since the change, and only
 //     if the service has no other canary.
 
-func (r *Record) allowsStops() bool { return r.repeatsTrial() && r.AllowsStops }
-
 // isExempt reports whether the stops of a service mean nothing to the rollout.
 func (sc *scope) isExempt(s *service) bool {
-	return sc.rollout.allowsStops() && !sc.stopsOf(s).needsSurvivor
+	return sc.rollout.Policy() == SurvivorTrial && !sc.stopsOf(s).needsSurvivor
 }
 
 // serviceStops says what the orderly stops of one service mean.
@@ -98,7 +96,7 @@ func (sc *scope) ranBefore(p *process) bool {
 
 // addSurvivors adds the services that have tried the change, and need a process that outlasts the bake.
 func (sc *scope) addSurvivors(p *wire.StageProgress, all []judged) {
-	if !sc.rollout.allowsStops() {
+	if sc.rollout.Policy() != SurvivorTrial {
 		return
 	}
 	reports, tried := map[*service][]uint64{}, map[*service]bool{}
@@ -132,7 +130,7 @@ func (sc *scope) mergePlaces(p *wire.StageProgress, ends []place) (places []plac
 	slices.SortStableFunc(ends, func(a, b place) int { return byEnd(b.ended, a.ended) })
 	index := map[uint64]int{}
 	for _, pl := range ends {
-		if pl.ended.end != stopped {
+		if pl.meaning == firstEnd {
 			p.Trials.BakeFrom = max(p.Trials.BakeFrom, pl.ended.entry.Now.Revision)
 		}
 		id := pl.processes[0].entry.CreateRevision // if nobody is held back, each instance is a place
@@ -148,7 +146,7 @@ func (sc *scope) mergePlaces(p *wire.StageProgress, ends []place) (places []plac
 		places = append(places, pl)
 	}
 	return slices.DeleteFunc(places, func(pl place) bool {
-		return pl.ended.end == stopped && (!sc.rollout.holdsBack() || sc.isExempt(pl.service))
+		return pl.meaning == allowedStop && (!sc.rollout.holdsBack() || sc.isExempt(pl.service))
 	})
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// A deployment and a bad value can end a process in the same way. With Record.RepeatTrial, nobody guesses which
+// A deployment and a bad value can end a process in the same way. In a RepeatedTrial, nobody guesses which
 // it was:
 //
 //  1. A process that has tried the change, and ends without a reported failure, leaves its place vacant.
@@ -33,8 +33,9 @@ const (
 type place struct {
 	judged
 	ended   *process
+	meaning endCase    // of that end
 	id      uint64     // as in Stages.Successors: the revision at which the report of its first process was created
-	earlier []*process // that had ended in it before; only with Record.AllowsStops
+	earlier []*process // that had ended in it before; only in a SurvivorTrial
 }
 
 // newTrials returns wire.StageProgress.Trials, without any places.
@@ -47,8 +48,6 @@ func newTrials(s *fsm.State) *wire.Trials {
 	}
 	return &wire.Trials{}
 }
-
-func (r *Record) repeatsTrial() bool { return r != nil && r.RepeatTrial }
 
 // isSuccessor reports whether the record has admitted a process to a vacant place.
 func (r *Record) isSuccessor(p *process) bool {
@@ -64,7 +63,7 @@ func (x *failure) isSilent() bool {
 // rollout looks like one or two deployments. Together they would be a crash loop.
 func (f *Fleet) countsApart(x *failure, p *process) bool {
 	isBetween := func(r *rollout) bool {
-		return r.RepeatTrial && p.hasEndedSince(r.Revision) && !x.last.hasEndedSince(r.Revision)
+		return r.Policy().HasSuccessors() && p.hasEndedSince(r.Revision) && !x.last.hasEndedSince(r.Revision)
 	}
 	soFar := *x // examine keeps its result
 	return x.isSilent() && x.crashes+x.kills <= 2 && slices.ContainsFunc(f.unfinishedAround(p.layers...), isBetween) &&
@@ -105,13 +104,15 @@ func (sc *scope) wasOnTrial(p *process, prefixes []string) bool {
 	return p.end != stopped && sc.mayHaveChange(p)
 }
 
-// secondEnd returns the first of an instance's ends on trial that was the second in its place, or nil.
-func (sc *scope) secondEnd(ends []*process, allowStops bool) *process {
+// collectEnd returns the facts about one of an instance's ends on trial.
+func (sc *scope) collectEnd(ends []*process, n int) endFacts {
+	return endFacts{orderly: ends[n].end == stopped, repeated: n > 0 || sc.rollout.isSuccessor(ends[n])}
+}
+
+// findFinalEnd returns the first of an instance's ends on trial that a policy counts against the change, or nil.
+func (sc *scope) findFinalEnd(ends []*process, policy Policy) *process {
 	for n, p := range ends {
-		if allowStops && p.end == stopped {
-			continue
-		}
-		if n > 0 || sc.rollout.isSuccessor(p) {
+		if policy.judgeEnd(sc.collectEnd(ends, n)) == finalEnd {
 			return p
 		}
 	}
@@ -120,30 +121,33 @@ func (sc *scope) secondEnd(ends []*process, allowStops bool) *process {
 
 // provesNothing reports whether the rollout repeats the trial that a failure has ended.
 func (sc *scope) provesNothing(x *failure, prefixes []string) bool {
-	return sc.rollout.RepeatTrial && x.isSilent() && x.first == x.last &&
-		sc.secondEnd(sc.endsOnTrial(x.instance, prefixes), sc.rollout.AllowsStops) == nil
+	policy := sc.rollout.Policy()
+	return policy.HasSuccessors() && x.isSilent() && x.first == x.last &&
+		sc.findFinalEnd(sc.endsOnTrial(x.instance, prefixes), policy) == nil
 }
 
 // findPlaces returns the places in which a process has ended. For a second end, it sets p.Failure.
 func (sc *scope) findPlaces(p *wire.StageProgress, all []judged) (places []place) {
-	if !sc.rollout.repeatsTrial() {
+	policy := sc.rollout.Policy()
+	if !policy.HasSuccessors() {
 		return nil
 	}
 	const second = "%s has ended with the new values, as did the consumer whose place it took"
 	onlyStops := true
 	for _, j := range all {
 		ends := sc.endsOnTrial(j.instance, j.prefixes)
-		if again := sc.secondEnd(ends, sc.rollout.AllowsStops); again != nil {
+		if again := sc.findFinalEnd(ends, policy); again != nil {
 			p.Failure = fmt.Sprintf(second, again.Name)
-			onlyStops = onlyStops && sc.secondEnd(ends, true) == nil
+			onlyStops = onlyStops && sc.findFinalEnd(ends, SurvivorTrial) == nil
 			continue
 		}
-		for _, ended := range ends {
-			places = append(places, place{judged: j, ended: ended, id: ended.entry.CreateRevision})
+		for n, ended := range ends {
+			meaning := policy.judgeEnd(sc.collectEnd(ends, n))
+			places = append(places, place{judged: j, ended: ended, meaning: meaning, id: ended.entry.CreateRevision})
 		}
 	}
 	p.Trials.OnlyStops = p.Failure != "" && onlyStops
-	if sc.rollout.AllowsStops {
+	if policy == SurvivorTrial {
 		places = sc.mergePlaces(p, places)
 	}
 	if p.Failure == "" && sc.rollout.Stages != nil && sc.missesSuccessor() {
@@ -195,7 +199,7 @@ func (sc *scope) fillPlaces(p *wire.StageProgress, places []place, cohorts []*co
 	}
 	var vacant, afterStop []place
 	for _, pl := range places {
-		if sc.rollout.AllowsStops && pl.ended.end == stopped {
+		if pl.meaning == allowedStop {
 			if !t.taken[pl.id] {
 				afterStop = append(afterStop, pl)
 			}

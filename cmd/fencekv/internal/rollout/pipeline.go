@@ -93,7 +93,7 @@ type pipeline struct {
 	canaries int    // counts the admissions of consumers for whom no other one can speak
 	bakeFrom uint64 // the highest wire.Trials.BakeFrom
 
-	stage   *stageClock         // of the open stage; nil unless the record allows stops
+	stage   *stageClock         // of the open stage; nil except in a rollouts.SurvivorTrial
 	passed  *wire.RolloutStatus // with which the last stage of this run has passed; may be nil
 	unbaked bool                // consumers were admitted since the last bake began
 	latest  *wire.RolloutStatus // the last one that prepare or await has read
@@ -110,7 +110,6 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 	if err := p.prepare(ctx, plan); err != nil {
 		return err
 	}
-	p.record.AllowsStops = p.record.RepeatTrial && p.HasTarget()
 	alive, err := c.Lock(ctx, rollouts.PipelineLock(p.prefix, token), client.LockOptions{Holder: p.record.Holder})
 	if err != nil {
 		return fmt.Errorf("%s takes a lock under %s%s: %w", p.nameOf("rollout"), wire.RolloutPrefix, p.prefix, err)
@@ -188,7 +187,7 @@ func (p *pipeline) finish(ctx context.Context, s *wire.RolloutStatus) error {
 			cmp.Or(p.adviseLine("To keep watching", "bake: 1m"), ". Next time, add --bake 1m"))
 	}
 	if s.Counts.Gone > 0 {
-		how := cmp.Or(term.Mark(p.record.RepeatTrial, "during the rollout"), "without trying the change")
+		how := cmp.Or(term.Mark(p.record.Policy().HasSuccessors(), "during the rollout"), "without trying the change")
 		cli.Notef(p.app, "fencekv: %s stopped reporting %s%s\n", term.CountOf(int(s.Counts.Gone), "consumer"), how, namesOf(s, wire.ConsumerGone))
 	}
 	if s.Counts.Dropped > 0 {

@@ -21,7 +21,7 @@ type life struct {
 // noteConsumers remembers the consumers, so that messages can name those that end. The status omits those that
 // have stopped or were replaced, and after an undo also the dead.
 func (p *pipeline) noteConsumers(ctx context.Context) {
-	if p.record.Stages == nil && !p.record.RepeatTrial {
+	if !p.needsProgress() {
 		return
 	}
 	s, err := trees.ReadRollout(ctx, p.client, p.prefix, wire.MaxPage)

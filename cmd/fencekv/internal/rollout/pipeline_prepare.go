@@ -171,7 +171,7 @@ func (p *pipeline) prepareTrials(ctx context.Context) error {
 	case s.Stages.Trials.Obstacle != "":
 		return fmt.Errorf("%s can't work: %s\nNothing was changed%s", p.nameOf("repeat-trial"), term.Printable(s.Stages.Trials.Obstacle), advice)
 	}
-	p.record.RepeatTrial = true
+	p.record.SetPolicy(p.repeatingPolicy())
 	return nil
 }
 

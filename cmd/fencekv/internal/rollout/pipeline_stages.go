@@ -30,7 +30,9 @@ func (p *pipeline) continueStages(ctx context.Context) error {
 	}
 	if rollouts.IsUnderWay(dead.Phase) { // otherwise somebody has just ended it
 		p.record.Stages, p.record.Revision, p.record.Changes = dead.Stages, cmp.Or(dead.Revision, stored.Revision), dead.Changes
-		p.record.RepeatTrial = p.record.RepeatTrial || dead.RepeatTrial
+		if dead.Policy().HasSuccessors() { // they must stay admitted
+			p.record.SetPolicy(p.repeatingPolicy())
+		}
 	}
 	return nil
 }
@@ -45,9 +47,14 @@ func (p *pipeline) stagesSize() int {
 
 func withStages(q url.Values) { q.Set("stages", "true") }
 
-// readStatus returns the status, with the progress of the stage if the rollout has stages or repeats trials.
+// needsProgress reports whether the rollout depends on wire.RolloutStatus.Stages, which the oldest nodes lack.
+func (p *pipeline) needsProgress() bool {
+	return p.record.Stages != nil || p.record.Policy().HasSuccessors()
+}
+
+// readStatus returns the status, with the progress of the stage if that is needed.
 func (p *pipeline) readStatus(ctx context.Context) (wire.RolloutStatus, error) {
-	if p.record.Stages == nil && !p.record.RepeatTrial {
+	if !p.needsProgress() {
 		return trees.ReadRollout(ctx, p.client, p.prefix, namedConsumers)
 	}
 	return trees.ReadRollout(ctx, p.client, p.prefix, namedConsumers, withStages)

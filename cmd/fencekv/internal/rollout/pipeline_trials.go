@@ -12,7 +12,16 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
+
+// repeatingPolicy returns the policy of a rollout that repeats trials. Only a target allows orderly stops.
+func (r *Flags) repeatingPolicy() rollouts.Policy {
+	if r.HasTarget() {
+		return rollouts.SurvivorTrial
+	}
+	return rollouts.RepeatedTrial
+}
 
 // arePlacesFilled reports whether each consumer that has ended has a successor. It notes when the bake must begin again.
 func (p *pipeline) arePlacesFilled(ctx context.Context, s *wire.RolloutStatus) bool {
@@ -39,7 +48,7 @@ func (p *pipeline) announceRepeat(ctx context.Context, t *wire.Trials) {
 
 // trialBegan returns a revision that rises with each end, replacement and successor. It is 0 without --repeat-trial.
 func (p *pipeline) trialBegan(s *wire.RolloutStatus) uint64 {
-	if !p.record.RepeatTrial || s.Rollout == nil {
+	if !p.record.Policy().HasSuccessors() || s.Rollout == nil {
 		return 0
 	}
 	return max(p.bakeFrom, s.Rollout.Recorded)
@@ -161,7 +170,7 @@ func (p *pipeline) adviseEnds(failure error) string {
 	if short, ok := errors.AsType[shortLivedError](failure); ok {
 		return "Find out why it stopped: the new values may make a liveness probe fail" + p.adviseShorterBake(short.longest)
 	}
-	if _, silent := errors.AsType[silentEndError](failure); silent && !p.record.RepeatTrial {
+	if _, silent := errors.AsType[silentEndError](failure); silent && p.record.Policy() == rollouts.SingleTrial {
 		const how = "To let a successor try the change first"
 		return "A deployment or a scale-in looks the same" + cmp.Or(p.adviseLine(how, "repeat-trial: true"), ". "+how+", add --repeat-trial\n"+targets)
 	}
@@ -172,7 +181,7 @@ func (p *pipeline) adviseEnds(failure error) string {
 	lacksSuccessor := countUnfilled(s) > 0 && errors.Is(failure, errNoProgress)
 	switch {
 	case s.Stages.Failure == "" && !lacksSuccessor, hasReportedFailure(s):
-	case p.record.AllowsStops && survivorsOf(s) == nil:
+	case p.record.Policy() == rollouts.SurvivorTrial && survivorsOf(s) == nil:
 		return "The node that judged this runs fencekv 0.7.0, which counts even orderly stops against a change\n" +
 			"If these were cron tasks or a deployment, upgrade all nodes, or apply the change while none runs"
 	case s.Stages.Trials.OnlyStops:

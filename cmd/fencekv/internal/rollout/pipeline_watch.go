@@ -42,7 +42,7 @@ func (p *pipeline) watch(ctx context.Context) (*wire.RolloutStatus, error) {
 
 // watchUntil waits until works is true, and then checks and bakes. A canary that comes late gets the whole bake.
 func (p *pipeline) watchUntil(ctx context.Context, task string, works func(*wire.RolloutStatus) (bool, error)) (*wire.RolloutStatus, error) {
-	if p.record.AllowsStops {
+	if p.record.Policy() == rollouts.SurvivorTrial {
 		p.stage = newStageClock(p.timeout, p.bake)
 		defer func() { p.stage = nil }()
 	}
