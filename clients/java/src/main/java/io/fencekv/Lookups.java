@@ -5,6 +5,7 @@ import java.net.InetAddress;
 import java.net.UnknownHostException;
 import java.util.List;
 import java.util.Map;
+import java.util.UUID;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
@@ -31,9 +32,9 @@ final class Lookups {
   private static final long SLOW_AFTER = 200;
   private static final long MAX_FRESH = 30_000; // a pause of the JVM looks like a slow lookup
   private static final int MAX_ADDRESSES = 32; // of one name
-  // Java has no code for EAI_AGAIN, only the system's text. Any other text may mean "no such name".
-  private static final Pattern TEMPORARY =
-      Pattern.compile("Temporary failure|Try again|temporary error");
+  // For a name that exists without an address. No lookup is sure to give a sample of this text.
+  private static final Pattern NO_ADDRESS =
+      Pattern.compile("No address associated|no usable address");
 
   private final Platform platform;
   private final List<Endpoint> named;
@@ -59,6 +60,25 @@ final class Lookups {
 
   private Name nameOf(Endpoint endpoint) {
     return names.computeIfAbsent(endpoint.host(), Name::new);
+  }
+
+  /**
+   * Reports whether a failure means "no such name". Java has no code for that, only the system's
+   * text in the user's language. So this compares it with the text for a name that can't exist.
+   */
+  private boolean isDenial(String host, String failure) {
+    if (failure.equals(host)) { // the JVM's cache keeps no reason
+      return false;
+    }
+    // The label is too long for DNS, so no query is sent. It is new, so no cache has it.
+    String impossible = UUID.randomUUID().toString().repeat(2) + ".invalid";
+    try {
+      platform.lookUp(impossible);
+      return false;
+    } catch (UnknownHostException sample) {
+      String denial = String.valueOf(sample.getMessage()).replace(impossible, host);
+      return failure.equals(denial) || NO_ADDRESS.matcher(failure).find();
+    }
   }
 
   private record Query(Future<List<InetAddress>> answer, long slowAt) {}
@@ -115,8 +135,7 @@ final class Lookups {
       try {
         found = platform.lookUp(host);
       } catch (UnknownHostException e) {
-        boolean repeated = host.equals(e.getMessage()); // the JVM's cache keeps no reason
-        if (!repeated && !TEMPORARY.matcher(String.valueOf(e.getMessage())).find()) {
+        if (exists && isDenial(host, String.valueOf(e.getMessage()))) {
           exists = false;
         }
         throw e;

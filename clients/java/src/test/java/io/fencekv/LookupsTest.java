@@ -15,7 +15,9 @@ import org.junit.jupiter.api.Test;
 class LookupsTest {
   private static final Endpoint TLS = Endpoint.parse("https://kv.test", "");
   private static final Endpoint PLAIN = Endpoint.parse("http://kv.test", "");
-  private static final String FAILURE = "kv.test: Temporary failure in name resolution";
+  // The texts of glibc in German.
+  private static final String FAILURE = "kv.test: Temporärer Fehler bei der Namensauflösung";
+  private static final String NO_SUCH_NAME = ": Der Name oder der Dienst ist nicht bekannt";
   private static final String CACHED_FAILURE = "kv.test";
 
   private final AtomicInteger queries = new AtomicInteger();
@@ -23,6 +25,9 @@ class LookupsTest {
   private final PlayedNetwork network = new PlayedNetwork() {
     @Override
     public List<InetAddress> lookUp(String host) throws UnknownHostException {
+      if (host.indexOf('.') > 63) { // DNS has no such labels
+        throw new UnknownHostException(host + NO_SUCH_NAME);
+      }
       queries.incrementAndGet();
       String text = answer.join();
       if (text.startsWith(host)) {
@@ -64,9 +69,11 @@ class LookupsTest {
 
   @Test
   void deletedNameLosesItsAddresses() throws IOException {
-    resolve(TLS, "127.0.0.1");
-    for (String text : List.of("kv.test: Name or service not known", CACHED_FAILURE, FAILURE)) {
-      assertThrows(IOException.class, () -> resolve(TLS, text), text);
+    for (String denial : List.of(NO_SUCH_NAME, ": No address associated with hostname")) {
+      resolve(TLS, "127.0.0.1");
+      for (String text : List.of("kv.test" + denial, CACHED_FAILURE, FAILURE)) {
+        assertThrows(IOException.class, () -> resolve(TLS, text), text);
+      }
     }
   }
 
