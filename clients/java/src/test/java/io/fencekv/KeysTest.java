@@ -36,6 +36,24 @@ class KeysTest extends Story {
   }
 
   @Test
+  void wrongRevisionOrTokenIsNeverDropped() {
+    long revision = kv.put(key, "old").revision();
+    List<Op> put = List.of(Op.put(key, "new"));
+    for (WriteOption wrong : List.of(WriteOption.ifRevision(-1), WriteOption.token(0),
+        WriteOption.token(-1), WriteOption.ifRevision(Long.MIN_VALUE))) {
+      assertRefused("invalid_request", () -> kv.put(key, "new", wrong));
+      assertRefused("invalid_request", () -> kv.delete(key, wrong));
+      assertRefused("invalid_request", () -> kv.txn(prefix, put, wrong));
+    }
+    assertRefused("invalid_request", () -> kv.txn(prefix, put, WriteOption.ifRevision(revision)));
+    assertRefused("invalid_request", () -> kv.txn(prefix, List.of(put.get(0).ifRevision(-1))));
+    assertRefused(
+        "invalid_request", () -> kv.txn(prefix, List.of(put.get(0), Op.check(key + 2, -1))));
+    assertThrows(NullPointerException.class, () -> kv.put(key, "new", (WriteOption) null));
+    assertEquals(revision, kv.get(key).orElseThrow().revision());
+  }
+
+  @Test
   void badInputChangesNothing() {
     var twoLines = WriteOption.reason("one\r\ntwo");
     assertThrows(IllegalArgumentException.class, () -> kv.put(key, "", twoLines));

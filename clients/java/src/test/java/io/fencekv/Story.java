@@ -18,6 +18,8 @@ import org.junit.jupiter.api.function.Executable;
 abstract class Story {
   static final Remote NODE = Remote.startCluster(Map.of());
   static final LockOptions HOUR = LockOptions.defaults().withTtl(Duration.ofHours(1));
+  /** A long timeout with which a follower's read gets a thread, as it does by default. */
+  static final Duration READS_IN_THREADS = Duration.ofSeconds(45);
 
   final Remote gate = NODE.gate();
   final SkewedClock clock = new SkewedClock();
