@@ -42,6 +42,7 @@ func TestJava(t *testing.T) {
 	defer running.Wait()
 	for name, part := range map[string]func(*testing.T){
 		"JUnit": runJUnit, "frozen": freezeJava, "login": logInFromJava, "environment": useEnvironmentInJava, "ending": endJava,
+		"heap": fillHeapOfJava,
 	} {
 		running.Go(func() { t.Run(name, part) })
 	}
@@ -92,6 +93,14 @@ func freezeJava(t *testing.T) {
 	if err := errors.Join(stdin.Close(), cmd.Process.Signal(syscall.SIGCONT), cmd.Wait()); err != nil {
 		t.Error(err)
 	}
+}
+
+// A JVM's heap stays full until its lease and its registration have expired. G1, the usual collector,
+// then leaves not a byte for anybody.
+func fillHeapOfJava(t *testing.T) {
+	node := harness.Start(t, 1).Nodes[0]
+	drive(t, java(t, []string{"FENCEKV_ADDR=" + node.URL},
+		"-XX:-UseSerialGC", "-XX:+UseG1GC", "-XX:ParallelGCThreads=1", "-Xmx12m", "io.fencekv.FullHeapProgram"))
 }
 
 // These are TestLoginAgain and TestLoginWithFunction for Java.

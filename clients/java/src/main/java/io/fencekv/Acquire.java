@@ -47,6 +47,15 @@ final class Acquire {
       }
       var why = new Failure(Failure.Kind.FINAL, false, e.getMessage(), e);
       throw new UnknownOutcomeException(call, why, null);
+    } catch (Error e) { // nobody gets the lease, so nobody would close it
+      if (term != null) {
+        term.release();
+        tasks.remove(term);
+      }
+      if (call.request() != null) {
+        Platform.despiteInterrupt(this::undo);
+      }
+      throw e;
     }
   }
 

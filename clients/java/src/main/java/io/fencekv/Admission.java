@@ -52,6 +52,11 @@ final class Admission {
     return trouble.current();
   }
 
+  /** Makes the next call of viewOf ask again, even about the same tree. */
+  void forget() {
+    asked = null;
+  }
+
   void cancel() {
     if (next != null) {
       next.cancel(true);

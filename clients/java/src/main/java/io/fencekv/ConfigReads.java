@@ -54,7 +54,7 @@ final class ConfigReads<T> {
     }
   }
 
-  /** Also returns an answer that came despite an interrupt, because the source won't repeat it. */
+  /** Also returns an answer that came despite an interrupt, which saves a read. */
   Optional<ConfigSource.Answer> run(Supplier<Optional<ConfigSource.Answer>> read) {
     var answer = new AtomicReference<ConfigSource.Answer>();
     var task = new FutureTask<>(() -> read.get().ifPresent(answer::set), null);

@@ -26,6 +26,16 @@ final class ConfigSource {
     return trouble.current();
   }
 
+  /** Makes the next read a plain one, whose success ends the problem. */
+  void noteShortage(Throwable error) {
+    trouble.noteShortage(error);
+  }
+
+  /** Says that an answer has been dealt with. Until then, each read returns news. */
+  void confirm(Answer answer) {
+    etag = answer.etag();
+  }
+
   /** Makes one call. It returns nothing if there is no news, or if there is a problem. */
   Optional<Answer> read(Traffic traffic) {
     try {
@@ -74,10 +84,12 @@ final class ConfigSource {
     }
   }
 
-  /** Notes the ETag. A response repeats the last one if a proxy has dropped If-None-Match. */
+  /** A response repeats the last one if a proxy has dropped If-None-Match. */
   private boolean isNews(Answer answer) {
     boolean repeated = !etag.isEmpty() && etag.equals(answer.etag());
-    etag = answer.etag();
+    if (!repeated) {
+      etag = "";
+    }
     return !repeated;
   }
 

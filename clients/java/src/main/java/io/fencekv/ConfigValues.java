@@ -17,6 +17,7 @@ final class ConfigValues {
   private final List<ConfigCheck<?>> checks = new ArrayList<>();
   private final List<Runnable> listeners = new ArrayList<>();
   private ConfigDocument document; // null before the first
+  private boolean torn; // an error has cut a change short, so the listeners may disagree
   private volatile List<Object> values = List.of(); // one for each check
 
   ConfigValues(List<String> layers, BooleanSupplier isOpen) {
@@ -29,7 +30,7 @@ final class ConfigValues {
   }
 
   boolean areOf(ConfigDocument other) {
-    return other.equals(document);
+    return !torn && other.equals(document);
   }
 
   /** Adds a check, unless it refuses the current document. */
@@ -63,8 +64,10 @@ final class ConfigValues {
       return;
     }
     List<Object> previous = values;
-    values = results;
     var notified = new ArrayList<Runnable>();
+    boolean wasTorn = torn;
+    torn = true;
+    values = results;
     try {
       for (Runnable listener : listeners) {
         callListener(listener);
@@ -73,9 +76,14 @@ final class ConfigValues {
     } catch (DocumentException e) {
       values = previous;
       notified.forEach(listener -> Log.notifyListener(this::callListener, listener));
+      torn = wasTorn;
+      throw e;
+    } catch (Error e) {
+      values = previous;
       throw e;
     }
     document = next;
+    torn = false;
   }
 
   /** Explains a refusal to others. The message of the program's exception may quote a secret. */

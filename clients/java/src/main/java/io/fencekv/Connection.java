@@ -166,7 +166,7 @@ final class Connection {
     }
   }
 
-  private enum Framing { LENGTH, FIRST_CHUNK, CHUNKS, UNTIL_CLOSE }
+  enum Framing { LENGTH, FIRST_CHUNK, CHUNKS, UNTIL_CLOSE }
 
   private interface ByteSource {
     int read() throws IOException;

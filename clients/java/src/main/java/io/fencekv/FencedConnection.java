@@ -59,8 +59,8 @@ final class FencedConnection {
       if (loan.cleanUp() != null) {
         Sql.limited(loan.connection(), loan.cleanUp());
       }
-    } catch (SQLException | RuntimeException e) { // must not make committed work look failed
-      Sql.discard(loan.connection());
+    } catch (SQLException | RuntimeException | Error e) {
+      Sql.discard(loan.connection()); // a throw would make committed work look failed
       return;
     }
     loan.connection().close();

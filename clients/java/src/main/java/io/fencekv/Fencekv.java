@@ -33,6 +33,7 @@ public final class Fencekv extends KeyWriter implements AutoCloseable {
 
   Fencekv(Caller caller) {
     this(caller, new Tasks());
+    Loops.prepare();
   }
 
   private Fencekv(Caller caller, Tasks tasks) {
@@ -256,8 +257,11 @@ public final class Fencekv extends KeyWriter implements AutoCloseable {
    */
   @Override
   public void close() {
-    tasks.close();
-    caller.nodes().pool().close();
+    try {
+      tasks.close();
+    } finally {
+      caller.nodes().pool().close();
+    }
   }
 
   @Override

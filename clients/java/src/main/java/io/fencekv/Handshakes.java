@@ -31,18 +31,24 @@ final class Handshakes {
       throws IOException {
     var result = new CompletableFuture<Connection>();
     wire.setDeadline(platform.running() + Traffic.LINGER);
-    if (lane.reserved()) {
-      urgent.put(wire, lane.endpoint());
-      budget.begin(lane, wire);
-    }
-    platform.start("handshake", () -> {
-      try {
-        result.complete(encrypt(lane, wire, tls));
-      } catch (IOException | RuntimeException e) {
-        wire.close();
-        result.completeExceptionally(e);
+    try {
+      if (lane.reserved()) {
+        urgent.put(wire, lane.endpoint());
+        budget.begin(lane, wire);
       }
-    });
+      platform.start("handshake", Loops.surviving(() -> {
+        try {
+          result.complete(encrypt(lane, wire, tls));
+        } catch (IOException | RuntimeException | Error e) {
+          wire.close(); // so a repeat fails at once
+          result.completeExceptionally(e);
+        }
+      }));
+    } catch (Error e) {
+      forget(lane, wire);
+      wire.close();
+      throw e;
+    }
     try {
       return platform.await(result, deadline);
     } catch (ExecutionException e) {
@@ -75,7 +81,7 @@ final class Handshakes {
   }
 
   void closeLeft() {
-    left.forEach(each -> each.wire().close());
+    left.stream().filter(each -> !each.ended().isDone()).forEach(each -> each.wire().close());
   }
 
   private Connection encrypt(Pool.Lane lane, Platform.Wire wire, SSLContext tls)
@@ -84,9 +90,13 @@ final class Handshakes {
       wire.encrypt(tls, lane.endpoint());
       return new Connection(wire, tls);
     } finally {
-      urgent.remove(wire);
-      budget.end(lane, wire);
+      forget(lane, wire);
     }
+  }
+
+  private void forget(Pool.Lane lane, Platform.Wire wire) {
+    urgent.remove(wire);
+    budget.end(lane, wire);
   }
 
   private void leave(Pool.Lane lane, Platform.Wire wire, CompletableFuture<Connection> result) {
@@ -94,12 +104,11 @@ final class Handshakes {
       wire.close();
       return;
     }
-    var entry = new Left(lane, wire, result.thenAccept(done -> keep.accept(lane, done)));
-    left.add(entry);
-    entry.ended().whenComplete((nothing, failure) -> left.remove(entry));
+    left.add(new Left(lane, wire, result.thenAccept(done -> keep.accept(lane, done))));
   }
 
   private List<Left> leftIn(Pool.Lane lane) {
+    left.removeIf(each -> each.ended().isDone());
     return left.stream().filter(each -> each.lane().equals(lane)).toList();
   }
 

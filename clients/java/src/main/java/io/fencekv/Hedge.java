@@ -245,7 +245,11 @@ final class Hedge {
       inTime.add(copy);
       Nodes nodes = caller.nodes().as(pace.beginTry()).onlyWhile(() -> !over).holding(ticket);
       Caller lingering = Caller.withTryTimeout(nodes, Traffic.LINGER);
-      platform.start("renewal", () -> results.add(send(lingering, copy)));
+      try {
+        platform.start("renewal", Loops.surviving(() -> results.add(send(lingering, copy))));
+      } catch (OutOfMemoryError e) { // the copies under way may still succeed
+        results.add(failedLocally(copy, e));
+      }
     }
 
     private Result send(Caller lingering, Copy copy) {
@@ -256,7 +260,13 @@ final class Hedge {
           routes.switchFrom(copy.endpoint(), failure);
         }
         return new Result(copy, null, failure);
+      } catch (RuntimeException | Error e) { // without a result, its node might get no other copy
+        return failedLocally(copy, e);
       }
+    }
+
+    private Result failedLocally(Copy copy, Throwable why) {
+      return new Result(copy, null, new Failure(Failure.Kind.LOCAL, true, why.toString(), why));
     }
 
     private void blameOverdue() {

@@ -75,7 +75,11 @@ public final class Lease extends KeyWriter implements AutoCloseable {
     return Duration.ofMillis(term.timeLeft());
   }
 
-  /** Calls a listener once, in a new thread, when the lease is or was lost before its release. */
+  /**
+   * Calls a listener once, in a new thread, when the lease is or was lost before its release. If no
+   * thread can start, the listener runs in the lease's thread, or in this one for a past loss. If
+   * it throws an OutOfMemoryError, it is called again.
+   */
   public void onLost(Consumer<? super LeaseLostException> listener) {
     term.onLost(Objects.requireNonNull(listener, "listener"));
   }
@@ -157,18 +161,22 @@ public final class Lease extends KeyWriter implements AutoCloseable {
    */
   @Override
   public void close() {
-    detach();
+    boolean first;
     synchronized (cleanups) {
-      if (closed) {
-        return;
-      }
+      first = !closed;
       closed = true;
     }
-    boolean held = isHeld();
+    if (!first) {
+      detach();
+      return;
+    }
+    boolean held;
     try {
+      detach();
+      held = isHeld();
       cleanups.forEach(this::cleanUp);
     } finally {
-      term.release();
+      term.release(); // even with a full heap, or the lock would be renewed forever
     }
     try {
       Platform.despiteInterrupt(() -> caller.run(Call.release(grant.json())));
@@ -226,7 +234,7 @@ public final class Lease extends KeyWriter implements AutoCloseable {
     Platform.despiteInterrupt(() -> {
       try {
         cleanup.close();
-      } catch (Exception e) {
+      } catch (Exception | Error e) {
         Log.warn("a step before the release of " + this + " has failed", e);
       }
       return null;

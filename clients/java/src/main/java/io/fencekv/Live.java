@@ -1,5 +1,7 @@
 package io.fencekv;
 
+import java.util.ArrayDeque;
+import java.util.Deque;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -23,6 +25,10 @@ public final class Live<T> implements Supplier<T>, AutoCloseable {
   private volatile T value;
   private volatile Watch watch;
   private volatile boolean closed;
+
+  // Only the thread uses these.
+  private Deque<Consumer<? super T>> behind = new ArrayDeque<>(); // lack the value
+  private boolean broken;
 
   Live(Fencekv kv, String prefix, LiveSource<T> source) {
     this.kv = kv.as(Traffic.PATIENT);
@@ -66,30 +72,45 @@ public final class Live<T> implements Supplier<T>, AutoCloseable {
   }
 
   Live<T> start(Tasks tasks) {
-    nodes.platform().start("follow " + prefix, () -> {
-      BooleanSupplier isOpen = () -> !closed && !tasks.isClosed();
-      try {
-        keepCurrent(isOpen);
-      } catch (IllegalStateException e) { // the client may close just before a call
-        if (isOpen.getAsBoolean()) {
-          throw e;
-        }
-      } finally {
-        watch.close();
-        if (isOpen.getAsBoolean()) {
-          trouble.report(new UnavailableException("its thread was stopped", null));
-        }
-      }
-    });
+    BooleanSupplier isOpen = () -> !closed && !tasks.isClosed();
+    try {
+      nodes.platform().start("follow " + prefix, Loops.surviving(
+          () -> follow(isOpen), this::noteShortage, failure -> end(isOpen, failure)));
+    } catch (Error e) {
+      close();
+      throw e;
+    }
     return this;
+  }
+
+  private void follow(BooleanSupplier isOpen) {
+    try {
+      keepCurrent(isOpen);
+    } catch (IllegalStateException e) { // the client may close just before a call
+      if (isOpen.getAsBoolean()) {
+        throw e;
+      }
+    }
+  }
+
+  private void noteShortage(Throwable error) {
+    broken = true; // an event may have been lost
+    trouble.noteShortage(error);
+  }
+
+  private void end(BooleanSupplier isOpen, Throwable failure) {
+    watch.close();
+    if (isOpen.getAsBoolean()) {
+      trouble.reportEnd("the follower of " + Json.quote(prefix) + " gets no more changes", failure);
+    }
   }
 
   private void keepCurrent(BooleanSupplier isOpen) {
     var pauses = new Backoff(100, 5000);
-    boolean broken = false;
     while (isOpen.getAsBoolean() && !Platform.isInterrupted()) {
       try {
         if (broken) {
+          watch.close();
           watch = kv.watch(prefix, source.reset(kv));
           refresh();
           broken = false;
@@ -121,8 +142,12 @@ public final class Live<T> implements Supplier<T>, AutoCloseable {
     notifying.lock();
     try {
       if (!closed && !next.equals(value)) {
+        behind = new ArrayDeque<>(listeners);
         value = next;
-        listeners.forEach(listener -> Log.notifyListener(listener, next));
+      }
+      while (!behind.isEmpty()) {
+        Log.notifyListener(behind.peek(), value);
+        behind.remove();
       }
     } finally {
       notifying.unlock();

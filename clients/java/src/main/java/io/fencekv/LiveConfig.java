@@ -22,6 +22,8 @@ import java.util.function.Supplier;
  * problem and close, but no other method.
  */
 public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
+  private static final String STOPPED = "a configuration gets no more changes";
+
   private final Platform platform;
   private final Tasks tasks;
   private final ConfigOptions options;
@@ -30,7 +32,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
   private final Supplier<T> value;
   private final Optional<String> cacheFlaw; // as it was before the start
   private final Termination termination = new Termination(this::close);
-  private final Trouble trouble = new Trouble("a configuration gets no more changes");
+  private final Trouble trouble = new Trouble(STOPPED);
   private final ConfigReads<T> reads = new ConfigReads<>();
   private final AtomicBoolean hasThread = new AtomicBoolean();
   private volatile boolean closed;
@@ -82,7 +84,8 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
       throw (FencekvException) e.getCause();
     } catch (IOException e) {
       throw new UnavailableException("the current configuration was not read and checked: "
-          + source.problem().map(Throwable::getMessage).orElse(e.getMessage()), e);
+          + trouble.current().or(source::problem).map(Throwable::getMessage)
+              .orElse(e.getMessage()), e);
     }
   }
 
@@ -129,13 +132,18 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     try {
       if (!ready && !closed) {
         ready = true;
+        try {
+          startThread(); // before the report says that all is well
+        } catch (Error e) {
+          ready = false;
+          throw e;
+        }
         if (options.hasManualReady()) { // frameworks drop what is logged early in their startup
           cacheFlaw.ifPresent(Log::warn);
           reporter.repeatWarning();
         }
         reporter.markStarted();
         recordResult();
-        startThread();
       }
     } finally {
       lock.unlock();
@@ -154,16 +162,20 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
    */
   @Override
   public void close() {
-    stopUpdates();
-    reporter.close();
-    termination.cancel();
-    tasks.remove(this);
+    try {
+      stopUpdates();
+    } finally {
+      reporter.close();
+      termination.cancel();
+      tasks.remove(this);
+    }
   }
 
   LiveConfig<T> start() {
     cacheFlaw.ifPresent(Log::warn);
     termination.register();
     tasks.add(this, this::stopUpdates, this::close);
+    boolean started = false;
     try {
       do {
         source.read(Traffic.PROMPT).or(this::dueRetry).ifPresent(this::receive);
@@ -171,15 +183,16 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
           startFromCacheOrPause();
         }
       } while (values.isEmpty());
+      if (!options.hasManualReady()) {
+        ready();
+      }
+      started = true;
+      return this;
     } finally {
-      if (values.isEmpty()) {
+      if (!started) {
         close();
       }
     }
-    if (!options.hasManualReady()) {
-      ready();
-    }
-    return this;
   }
 
   /** Throws why there is no value, unless the cache has one or a check will be retried. */
@@ -216,20 +229,26 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
 
   private void startThread() {
     if (!hasThread.getAndSet(true)) {
-      platform.start("config " + options.layers(), this::keepCurrent);
+      try {
+        platform.start("config " + options.layers(),
+            Loops.surviving(this::keepCurrent, source::noteShortage, this::end));
+      } catch (Error e) {
+        hasThread.set(false);
+        throw e;
+      }
     }
   }
 
   private void keepCurrent() {
-    try {
-      while (!closed) {
-        Thread.interrupted(); // only close ends this thread
-        reads.beginRefresh().ifPresentOrElse(this::serveRefresh, () -> readAndCheck(this::poll));
-      }
-    } finally {
-      if (!closed) {
-        trouble.report(new UnavailableException("its thread has failed", null));
-      }
+    while (!closed && !tasks.isClosed()) {
+      Thread.interrupted(); // only close ends this thread
+      reads.beginRefresh().ifPresentOrElse(this::serveRefresh, () -> readAndCheck(this::poll));
+    }
+  }
+
+  private void end(Throwable failure) {
+    if (!closed && !tasks.isClosed()) {
+      trouble.reportEnd(STOPPED, failure);
     }
   }
 
@@ -280,6 +299,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
         storeOfValues = answer.document().isEmpty() ? "" : answer.position().storeId();
       }
       recordResult();
+      source.confirm(answer);
     } finally {
       lock.unlock();
     }

@@ -12,6 +12,8 @@ import java.util.function.Supplier;
  * change only when its stage has begun.
  */
 public final class LiveConsumer<T> implements Supplier<T>, AutoCloseable {
+  private static final String STOPPED = "a consumer gets no more changes";
+
   private final Platform platform;
   private final Tasks tasks;
   private final String prefix;
@@ -19,7 +21,7 @@ public final class LiveConsumer<T> implements Supplier<T>, AutoCloseable {
   private final Reporter reporter;
   private final Admission admission;
   private final Live<Tree> stored;
-  private final Trouble trouble = new Trouble("a consumer gets no more changes");
+  private final Trouble trouble = new Trouble(STOPPED);
   private final BlockingQueue<Boolean> changed = new ArrayBlockingQueue<>(1);
   private final Termination termination = new Termination(this::close);
   private volatile T value;
@@ -57,9 +59,12 @@ public final class LiveConsumer<T> implements Supplier<T>, AutoCloseable {
   @Override
   public void close() {
     closed = true;
-    stored.close();
-    reporter.close();
-    termination.cancel();
+    try {
+      stored.close();
+    } finally {
+      reporter.close();
+      termination.cancel();
+    }
   }
 
   LiveConsumer<T> start() {
@@ -72,7 +77,8 @@ public final class LiveConsumer<T> implements Supplier<T>, AutoCloseable {
           throw new UnavailableException("the wait for usable keys was interrupted", refusal);
         }
       }
-      platform.start("consumer " + prefix, this::keepCurrent);
+      platform.start("consumer " + prefix,
+          Loops.surviving(this::keepCurrent, this::noteShortage, this::endThread));
       started = true;
       return this;
     } finally {
@@ -83,17 +89,21 @@ public final class LiveConsumer<T> implements Supplier<T>, AutoCloseable {
   }
 
   private void keepCurrent() {
-    try {
-      boolean open = true;
-      while (open) {
-        open = step();
-      }
-    } finally {
-      if (!closed && !tasks.isClosed()) {
-        trouble.report(new UnavailableException("its thread was stopped", null));
-      }
-      end();
+    while (step()) {
+      trouble.clear();
     }
+  }
+
+  private void noteShortage(Throwable error) {
+    admission.forget(); // its view may have been lost
+    trouble.noteShortage(error);
+  }
+
+  private void endThread(Throwable failure) {
+    if (!closed && !tasks.isClosed()) {
+      trouble.reportEnd(STOPPED, failure);
+    }
+    end();
   }
 
   /** Deals with the news of one tick, and reports whether to continue. */
@@ -108,12 +118,12 @@ public final class LiveConsumer<T> implements Supplier<T>, AutoCloseable {
 
   private void show(Admission.View view) {
     if (shown == null || !shown.hasSameKeys(view.tree())) {
-      shown = view.tree();
       reporter.send("trying", view, "");
       if (closed) {
         return;
       }
-      tryKeys(shown);
+      tryKeys(view.tree());
+      shown = view.tree();
     }
     if (refusal == null) {
       reporter.send("healthy", view, "");

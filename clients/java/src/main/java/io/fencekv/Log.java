@@ -4,16 +4,14 @@ import java.util.function.Consumer;
 
 /** Reports trouble that has no caller to go to. */
 final class Log {
-  private static final System.Logger LOGGER = System.getLogger("io.fencekv");
-
   private Log() {}
 
-  static void warn(String what, Exception why) {
+  static void warn(String what, Throwable why) {
     warn(what + ": " + Text.reason(why));
   }
 
   static void warn(String what) {
-    LOGGER.log(System.Logger.Level.WARNING, Text.printable(what));
+    write(what, null);
   }
 
   /** Calls the user's listener, whose failure must not end the client's work. */
@@ -21,7 +19,25 @@ final class Log {
     try {
       listener.accept(value);
     } catch (RuntimeException e) {
-      LOGGER.log(System.Logger.Level.ERROR, "a listener has failed", e);
+      listenerFailed(e);
+    }
+  }
+
+  static void listenerFailed(Throwable why) {
+    write("a listener has failed", why);
+  }
+
+  /** Logs an error if there is a failure, and else a warning. */
+  private static void write(String what, Throwable failure) {
+    try {
+      System.Logger logger = System.getLogger("io.fencekv");
+      if (failure == null) {
+        logger.log(System.Logger.Level.WARNING, Text.printable(what));
+      } else {
+        logger.log(System.Logger.Level.ERROR, what, failure);
+      }
+    } catch (RuntimeException | Error e) {
+      // Logging is the program's code. Its failure must not end the work that had something to say.
     }
   }
 }

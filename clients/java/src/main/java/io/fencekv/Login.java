@@ -33,7 +33,11 @@ final class Login implements Credential {
       if (left > 0) {
         if (left <= renewWhenLeft) { // in the background, so that no renewal of a lease waits
           renewWhenLeft = left - Math.max(left / 8, MIN_PAUSE);
-          logins.start(endpoint, () -> logIn(nodes, endpoint));
+          try {
+            logins.start(endpoint, () -> logIn(nodes, endpoint));
+          } catch (OutOfMemoryError e) {
+            // The secret still works, and a later call tries again.
+          }
         }
         return session.json().text("secret");
       }

@@ -95,7 +95,7 @@ final class MysqlGuard implements SqlGuard {
         throw new SQLException(
             "the data source logged in as " + user + ", not as " + account, "28000");
       }
-    } catch (SQLException | RuntimeException e) {
+    } catch (SQLException | RuntimeException | Error e) {
       try (connection) {
         throw e;
       }

@@ -40,7 +40,7 @@ final class PostgresGuard implements SqlGuard {
   private final String storeId;
   private final DataSource pool;
   private final PostgresPoolers poolers = new PostgresPoolers();
-  private final Thread unblocker = new Thread(this::unblock, "fencekv-unblock");
+  private final Thread unblocker = new Thread(Loops.surviving(this::unblock), "fencekv-unblock");
   private volatile boolean retired;
 
   PostgresGuard(Lease lease, DataSource pool) {
@@ -114,7 +114,7 @@ final class PostgresGuard implements SqlGuard {
         return PostgresSession.named(used, name, nested ? null : lease.resource());
       });
       return new Loan(connection, session::cleanUp, session);
-    } catch (SQLException | RuntimeException e) {
+    } catch (SQLException | RuntimeException | Error e) {
       Sql.discard(connection);
       throw e;
     }

@@ -37,6 +37,8 @@ public final class Registration implements AutoCloseable {
   private final BlockingQueue<Boolean> ended = new LinkedBlockingQueue<>();
   private final AtomicReference<Platform.Moment> closedAt = new AtomicReference<>();
   private final BlockingQueue<Boolean> answered = new ArrayBlockingQueue<>(1);
+  private volatile boolean closed; // setting it allocates nothing
+  private volatile Tasks tasks;
   private volatile Value wanted;
   private volatile Supplier<String> farewell = () -> "";
 
@@ -92,19 +94,16 @@ public final class Registration implements AutoCloseable {
     Platform.despiteInterrupt(this::awaitEnd);
   }
 
-  Registration start(Tasks tasks) {
+  Registration start(Tasks ofClient) {
+    tasks = ofClient;
     tasks.add(this, this::beginClose, this::close);
-    platform.start("registration " + key, () -> {
-      try {
-        keepListed();
-        stopRenewingReport();
-        release();
-      } finally {
-        stopRenewingReport();
-        tasks.remove(this);
-        ended.add(true);
-      }
-    });
+    try {
+      platform.start("registration " + key,
+          Loops.surviving(this::keepListed, trouble::noteShortage, this::end));
+    } catch (Error e) {
+      tasks.remove(this);
+      throw e;
+    }
     return this;
   }
 
@@ -153,6 +152,17 @@ public final class Registration implements AutoCloseable {
 
   static boolean isRefusal(Failure failure) {
     return failure.is(Failure.Kind.FINAL) || "unauthenticated".equals(failure.code());
+  }
+
+  private void end(Throwable failure) {
+    stopRenewingReport();
+    if (isOpen()) {
+      trouble.reportEnd(Json.quote(key) + " is no longer kept listed", failure);
+    } else {
+      release();
+    }
+    tasks.remove(this);
+    ended.add(true);
   }
 
   private void keepListed() {
@@ -325,9 +335,10 @@ public final class Registration implements AutoCloseable {
   }
 
   private void beginClose() {
-    closedAt.compareAndSet(null, platform.now());
+    closed = true;
     pace.hurry(CLOSE_PATIENCE);
     pace.wake();
+    closedSince();
   }
 
   private boolean awaitEnd() {
@@ -340,11 +351,16 @@ public final class Registration implements AutoCloseable {
   }
 
   private boolean isOpen() {
-    return closedAt.get() == null;
+    return !closed && !tasks.isClosed();
   }
 
   private long patience() {
-    return CLOSE_PATIENCE - (isOpen() ? 0 : platform.since(closedAt.get()));
+    return CLOSE_PATIENCE - (isOpen() ? 0 : closedSince());
+  }
+
+  private long closedSince() {
+    closedAt.compareAndSet(null, platform.now());
+    return platform.since(closedAt.get());
   }
 
   /** A report is prompt if a rollout must get it even if the consumer crashes next. */

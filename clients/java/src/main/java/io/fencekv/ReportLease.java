@@ -28,21 +28,13 @@ final class ReportLease {
 
   /** The thread calls onNews after each renewal, and when it has ended by itself. */
   void start(Runnable onNews) {
-    platform.start("report", () -> {
-      try {
-        while (renewWhenDue()) {
-          trouble.clear();
-          onNews.run();
-        }
-      } catch (Failure failure) {
-        lost = "not_holder".equals(failure.code());
-      } finally {
-        if (kept) {
-          kept = false;
-          onNews.run();
-        }
-      }
-    });
+    platform.start("report",
+        Loops.surviving(() -> keepRenewing(onNews), trouble::noteShortage, failure -> {
+          if (kept) {
+            kept = false;
+            onNews.run();
+          }
+        }));
   }
 
   void stop() {
@@ -80,6 +72,17 @@ final class ReportLease {
       long timeout = isOvertaken.getAsBoolean() ? OVERTAKE_AFTER : UPDATE_TIMEOUT;
       return kept ? began + timeout - platform.running() : 0;
     };
+  }
+
+  private void keepRenewing(Runnable onNews) {
+    try {
+      while (kept && renewWhenDue()) {
+        trouble.clear();
+        onNews.run();
+      }
+    } catch (Failure failure) {
+      lost = "not_holder".equals(failure.code());
+    }
   }
 
   /** Returns false once the lease has expired, or after stop. */

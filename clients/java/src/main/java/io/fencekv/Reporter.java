@@ -55,7 +55,6 @@ final class Reporter {
     long revision = answer.position().revision();
     var more = new HashMap<String, Object>();
     if (!answer.position().storeId().equals(store)) { // the old revisions mean nothing there
-      store = answer.position().storeId();
       failed = 0;
       more.putAll(Map.of("running", 0, "runningHeld", List.of(), "tried", Map.of("revision", 0)));
     }
@@ -69,6 +68,7 @@ final class Reporter {
     }
     more.putAll(Map.of("reason", reason, "failed", failed));
     send(state, revision, answer.held(), more);
+    store = answer.position().storeId();
   }
 
   /** Waits a moment for the store unless all is well, so that a crash counts against the keys. */
@@ -123,7 +123,6 @@ final class Reporter {
     if (closed || next.equals(report)) {
       return null;
     }
-    report = next;
     lastWasHealthy = healthy;
     if (registration == null) {
       registration = Registration.ofReport(caller, key, Json.write(next), !healthy)
@@ -131,6 +130,7 @@ final class Reporter {
     } else {
       registration.replace(Json.write(next), !healthy);
     }
+    report = next; // last, so that an update that was cut short can be repeated
     return registration;
   }
 

@@ -116,7 +116,7 @@ final class Sql {
       if (!connection.isClosed()) {
         connection.abort(Runnable::run);
       }
-    } catch (SQLException | RuntimeException e) {
+    } catch (SQLException | RuntimeException | Error e) {
       Log.warn("can't abort a connection, so it stays out of its pool", e);
       return;
     }

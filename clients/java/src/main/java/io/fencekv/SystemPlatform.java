@@ -24,6 +24,7 @@ class SystemPlatform implements Platform {
   private static final long WATCHDOG_PERIOD = 50;
 
   private final Set<SocketWire> open = ConcurrentHashMap.newKeySet();
+  private final Runnable deadlines = Loops.surviving(this::enforceDeadlines);
 
   // Guarded by this.
   private Thread watchdog;
@@ -77,6 +78,9 @@ class SystemPlatform implements Platform {
       wire.close();
       throw running() >= deadline ? new SocketTimeoutException("no connection in time")
           : new IOException(Text.reason(e), e);
+    } catch (Error e) { // the watchdog may not have started
+      wire.close();
+      throw e;
     }
   }
 
@@ -89,8 +93,8 @@ class SystemPlatform implements Platform {
 
   private synchronized void watch(SocketWire wire) {
     open.add(wire);
-    if (watchdog == null || !watchdog.isAlive()) { // it may have run out of memory
-      watchdog = startThread("deadlines", this::enforceDeadlines);
+    if (watchdog == null || !watchdog.isAlive()) {
+      watchdog = startThread("deadlines", deadlines);
     }
   }
 

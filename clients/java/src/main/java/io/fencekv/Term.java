@@ -1,18 +1,24 @@
 package io.fencekv;
 
-import java.util.ArrayList;
-import java.util.List;
+import java.util.ArrayDeque;
+import java.util.Deque;
 import java.util.Objects;
 import java.util.Set;
+import java.util.concurrent.ArrayBlockingQueue;
 import java.util.concurrent.BlockingQueue;
-import java.util.concurrent.LinkedBlockingQueue;
 import java.util.function.Consumer;
 import java.util.function.LongSupplier;
 
-/** The time of a lease. A thread extends it, but every check reads the clocks itself. */
+/**
+ * The time of a lease. A thread extends it, but every check reads the clocks itself. A check, a
+ * release and the notice of a loss all work with a full heap.
+ */
 final class Term {
   static final Set<String> ENDS_LEASE = Set.of("not_holder", "forbidden", "unauthenticated");
-  static final String OVER_TIME = "the maximum run time is over";
+  // These are no constants, because the first use of a constant allocates its string.
+  static final String OVER_TIME = String.valueOf("the maximum run time is over");
+  private static final String LATE = String.valueOf("no renewal was confirmed in time: ");
+  private static final String CLOSED = String.valueOf("its client was closed");
   private static final long MIN_SURVIVING_TTL = 5000; // such a lease must outlast an election
   private static final long ELECTION_TIME = 2500; // even with a second vote
 
@@ -22,21 +28,24 @@ final class Term {
   private final long grace;
   private final Pace pace;
   private final Hedge renewal;
-  private final BlockingQueue<Boolean> ended = new LinkedBlockingQueue<>(1);
+  private final BlockingQueue<Boolean> ended = new ArrayBlockingQueue<>(1);
+  private volatile Throwable shortage; // since the last renewal, or null
 
   // Guarded by this.
-  private final List<Consumer<? super LeaseLostException>> listeners = new ArrayList<>();
-  private Response confirmed;
+  private final Deque<Runnable> notices = new ArrayDeque<>(); // each calls a listener
+  private Platform.Moment sent; // the last renewal that was confirmed
+  private long granted; // by that renewal. Reading it from the response would allocate
   private String lost; // why. Once it is set, it stays set
+  private String lateBecause = "";
   private boolean released;
   private LongSupplier runtimeLeft = () -> Long.MAX_VALUE;
 
-  Term(Caller caller, Response granted, long grace) {
+  Term(Caller caller, Response acquired, long grace) {
     this.platform = caller.platform();
-    this.grant = granted.json();
+    this.grant = acquired.json();
     this.ttl = grant.number("ttlMs");
     this.grace = grace;
-    this.confirmed = granted;
+    confirm(acquired);
     this.pace = Pace.urgent(platform, ttl);
     this.renewal = new Hedge(caller, pace, (via, to) -> via.sendOnce(Call.renewal(grant), to),
         failure -> ENDS_LEASE.contains(failure.code()));
@@ -50,15 +59,9 @@ final class Term {
         lose(Platform.isInterrupted() ? "the thread was interrupted" : renewal.trouble());
       }
     }
-    tasks.add(this, () -> lose("its client was closed"));
-    platform.start("lease " + grant.text("resource"), () -> {
-      try {
-        keepRenewing();
-      } finally {
-        tasks.remove(this);
-        lose("its thread was stopped");
-      }
-    });
+    tasks.add(this, () -> lose(CLOSED));
+    platform.start("lease " + grant.text("resource"), Loops.surviving(
+        () -> keepRenewing(tasks), error -> shortage = error, failure -> end(tasks, failure)));
     check();
   }
 
@@ -75,11 +78,10 @@ final class Term {
 
   /** Returns how long the work may continue. Once that is 0, it stays 0. */
   synchronized long timeLeft() {
-    long left = confirmed.leaseLeft(platform) - grace;
-    if (left <= 0) {
-      String why = renewal.trouble();
-      lose("no renewal was confirmed in time: "
-          + (why.isEmpty() ? "the process may have been paused, or the clock set forward" : why));
+    long left = leaseLeft() - grace;
+    if (left <= 0 && lost == null) {
+      lateBecause = renewal.trouble();
+      lose(LATE);
     }
     left = Math.min(left, runtimeLeft.getAsLong());
     if (left <= 0) {
@@ -94,12 +96,19 @@ final class Term {
     }
   }
 
-  synchronized void onLost(Consumer<? super LeaseLostException> listener) {
-    if (timeLeft() > 0) {
-      listeners.add(listener);
-    } else if (lost != null) {
-      signal(listener);
+  void onLost(Consumer<? super LeaseLostException> listener) {
+    LeaseLostException spare = lossBecause("the heap is full");
+    Runnable notice = Loops.surviving(() -> Log.notifyListener(listener, lossOr(spare)));
+    synchronized (this) {
+      if (timeLeft() > 0) {
+        notices.add(notice);
+        return;
+      }
+      if (lost == null) {
+        return;
+      }
     }
+    deliver(notice);
   }
 
   /** Ends the renewals. */
@@ -112,21 +121,74 @@ final class Term {
     if (lost == null && !released) {
       lost = why;
       ended.offer(true);
-      listeners.forEach(this::signal);
+      while (!notices.isEmpty() && startThread(notices.peek())) { // the rest is left to end
+        notices.remove();
+      }
     }
   }
 
   synchronized LeaseLostException loss() {
-    String why = Objects.requireNonNullElse(lost, "it was released");
+    if (!LATE.equals(lost)) {
+      return lossBecause(Objects.requireNonNullElse(lost, "it was released"));
+    }
+    String why = Objects.toString(shortage, lateBecause);
+    return lossBecause(LATE
+        + (why.isEmpty() ? "the process may have been paused, or the clock set forward" : why));
+  }
+
+  private LeaseLostException lossBecause(String why) {
     return new LeaseLostException(grant.text("resource"), grant.number("token"), why);
   }
 
-  private void signal(Consumer<? super LeaseLostException> listener) {
-    platform.start("loss", () -> Log.notifyListener(listener, loss()));
+  private LeaseLostException lossOr(LeaseLostException spare) {
+    try {
+      return loss();
+    } catch (OutOfMemoryError e) {
+      return spare;
+    }
   }
 
-  private void keepRenewing() {
+  /** Is the last step of the lease's thread. It serves the listeners that got no thread. */
+  private void end(Tasks tasks, Throwable failure) {
+    if (timeLeft() > 0) {
+      lose(Trouble.describeEnd(failure));
+    }
+    Thread.interrupted(); // it was not meant for a listener
+    for (Runnable notice = nextNotice(); notice != null; notice = nextNotice()) {
+      deliver(notice);
+    }
+    tasks.remove(this);
+  }
+
+  private synchronized Runnable nextNotice() {
+    return lost == null ? null : notices.poll();
+  }
+
+  private void deliver(Runnable notice) {
+    if (!startThread(notice)) {
+      try {
+        notice.run();
+      } catch (Throwable e) { // the other listeners still need this thread
+        Log.listenerFailed(e);
+      }
+    }
+  }
+
+  private boolean startThread(Runnable notice) {
+    try {
+      platform.start("loss", notice);
+      return true;
+    } catch (RuntimeException | Error e) {
+      return false;
+    }
+  }
+
+  private void keepRenewing(Tasks tasks) {
     while (timeLeft() > 0 && !Platform.isInterrupted()) {
+      if (tasks.isClosed()) { // the client's close may have been cut short
+        lose(CLOSED);
+        return;
+      }
       long wait = timeToRenewal();
       if (wait > 0) {
         platform.poll(ended, wait);
@@ -141,7 +203,7 @@ final class Term {
       Response response = renewal.run(timeLeft, pace::shortPauses);
       synchronized (this) {
         if (response != null && timeLeft.getAsLong() > 0) {
-          confirmed = response;
+          confirm(response);
           return true;
         }
       }
@@ -156,6 +218,16 @@ final class Term {
     if (ttl >= MIN_SURVIVING_TTL) { // a long grace must leave time for an election
       after = Math.min(after, Math.max(ttl / 6, ttl - grace - ELECTION_TIME));
     }
-    return confirmed.leaseLeft(platform) - (ttl - after);
+    return leaseLeft() - (ttl - after);
+  }
+
+  private synchronized void confirm(Response response) {
+    granted = response.json().number("remainingMs");
+    sent = response.sent();
+    shortage = null;
+  }
+
+  private synchronized long leaseLeft() {
+    return granted - platform.since(sent);
   }
 }

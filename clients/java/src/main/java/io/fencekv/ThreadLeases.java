@@ -50,8 +50,8 @@ final class ThreadLeases {
 
   static void remove(Lease lease) {
     List<Lease> all = OF_THREAD.get();
-    if (all != null && all.removeIf(other -> other == lease) && all.isEmpty()) {
-      OF_THREAD.remove();
+    while (all != null && all.contains(lease)) { // a lambda would fail with a full heap
+      removeOnce(lease);
     }
   }
 

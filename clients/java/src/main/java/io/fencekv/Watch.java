@@ -59,8 +59,13 @@ public final class Watch implements Iterable<Event>, AutoCloseable {
     return new Iterator<>() {
       @Override
       public boolean hasNext() {
-        while (pending == null && !closed) {
-          accept(awaitLine());
+        try {
+          while (pending == null && !closed) {
+            accept(awaitLine());
+          }
+        } catch (Error e) { // a line may be lost, so the next call must begin at the position
+          dropStream();
+          throw e;
         }
         return pending != null;
       }
@@ -111,8 +116,7 @@ public final class Watch implements Iterable<Event>, AutoCloseable {
         trouble.clear();
         return line;
       } catch (Failure failure) {
-        Optional.ofNullable(stream).ifPresent(Connection::close);
-        stream = null;
+        dropStream();
         if (closed) {
           break;
         }
@@ -130,6 +134,14 @@ public final class Watch implements Iterable<Event>, AutoCloseable {
       }
     }
     return Json.EMPTY;
+  }
+
+  private void dropStream() {
+    Connection broken = stream;
+    stream = null;
+    if (broken != null) {
+      broken.close();
+    }
   }
 
   private Json readLine() throws Failure {

@@ -1,0 +1,87 @@
+package io.fencekv;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.locks.LockSupport;
+
+/** Fills its heap for two seconds. Each part of the client must work again afterwards. */
+final class FullHeapProgram {
+  private static final long SECOND = 1_000_000_000;
+  private static final long PATIENCE = 60 * SECOND;
+
+  private static Object[] ballast;
+
+  private FullHeapProgram() {}
+
+  public static void main(String[] args) {
+    var clock = new SkewedClock();
+    Fencekv kv = Fencekv.builder().environment(System.getenv()).timeout(Remote.PATIENCE)
+        .build(clock);
+    kv.put("app/a", "1");
+    Registration server = kv.register("servers/", "web:80", Duration.ofSeconds(1));
+    Registration leaving = kv.register("servers/", "web:81", Duration.ofHours(1));
+    Live<Tree> tree = kv.follow("app/");
+    LiveConsumer<Integer> consumer = kv.follow("app/", "consumer", keys -> keys.entries().size());
+    LiveConfig<Integer> config = kv.config(ConfigOptions.of("app/"), all -> all.toMap().size());
+    Remote.await(() -> server.isListed() && leaving.isListed());
+    Lease closing = kv.lock("closing", LockOptions.defaults().withTtl(Duration.ofHours(1)));
+    Duration ttl = Duration.ofMinutes(10);
+    Lease expiring = kv.lock("expiring", LockOptions.defaults().withTtl(ttl));
+    var heard = new AtomicBoolean();
+    heard.set(heard.get()); // links these methods while that is possible
+    clock.suspend(Duration.ZERO);
+    expiring.onLost(loss -> heard.set(true));
+    Runnable[] closes = {closing::close, leaving::close};
+
+    long began = System.nanoTime();
+    LockSupport.parkNanos(1);
+    fill(1 << 12);
+    fill(1);
+    for (Runnable close : closes) {
+      try {
+        close.run();
+      } catch (OutOfMemoryError e) {
+        // No program calls close a second time.
+      }
+    }
+    clock.suspend(ttl);
+    while (System.nanoTime() - began < (heard.get() ? 2 * SECOND : PATIENCE)) {
+      LockSupport.parkNanos(SECOND / 4);
+      fill(1);
+    }
+    boolean heardInTime = heard.get();
+    ballast = null;
+
+    assertTrue(heardInTime, "the listener has not heard of the loss");
+    assertFalse(expiring.isHeld());
+    assertFalse(closing.isHeld(), "a closed lease is still renewed");
+    kv.put("app/b", "2");
+    Remote.await(() -> server.isListed() && server.problem().isEmpty());
+    Remote.await(() -> List.copyOf(kv.list("servers/").entries().keySet())
+        .equals(List.of(server.key())));
+    Remote.await(() -> tree.get().entries().size() == 2 && tree.problem().isEmpty());
+    Remote.await(() -> consumer.get() == 2 && consumer.problem().isEmpty());
+    Remote.await(() -> config.get() == 2 && config.problem().isEmpty());
+    Remote.await(() -> kv.list("rollouts/app/@consumers/").entries().values().stream()
+        .filter(report -> report.text().contains("healthy")).count() == 2);
+    assertEquals(2, config.refresh(Remote.PATIENCE));
+  }
+
+  /** Takes all memory that is free now, in pieces of one size. */
+  private static void fill(int size) {
+    try {
+      while (true) {
+        var link = new Object[size];
+        link[0] = ballast;
+        ballast = link;
+      }
+    } catch (OutOfMemoryError e) {
+      // The heap is full.
+    }
+  }
+}
