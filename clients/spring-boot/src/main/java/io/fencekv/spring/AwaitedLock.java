@@ -30,15 +30,20 @@ final class AwaitedLock implements SimpleLock {
       ClientLife life, LockConfiguration times, Supplier<Optional<SimpleLock>> attempt) {
     return life.beginJob(times.getName()).flatMap(end -> {
       Optional<SimpleLock> taken = Optional.empty();
+      Optional<SimpleLock> awaited = Optional.empty();
       try {
         taken = attempt.get();
+        Duration left = Duration.between(ClockProvider.now(), times.getLockAtMostUntil());
+        awaited = taken.map(lock -> new AwaitedLock(lock, end, left));
+        return awaited;
       } finally {
-        if (taken.isEmpty()) {
+        if (awaited.isEmpty()) {
           end.complete(null);
+          if (taken.isPresent()) { // an error has come between, so the job will never unlock
+            taken.get().unlock();
+          }
         }
       }
-      Duration left = Duration.between(ClockProvider.now(), times.getLockAtMostUntil());
-      return taken.map(lock -> new AwaitedLock(lock, end, left));
     });
   }
 

@@ -15,7 +15,10 @@ final class HealthProbe {
 
   private final Fencekv client;
   private final List<ImportedLayers> imports;
-  private CompletableFuture<Optional<String>> ping; // guarded by this
+
+  // Guarded by this.
+  private CompletableFuture<Optional<String>> ping;
+  private Thread pinger; // with a full heap, it can end without completing the ping
 
   HealthProbe(Fencekv client, ApplicationContext context) {
     this.client = client;
@@ -39,10 +42,15 @@ final class HealthProbe {
   }
 
   private synchronized CompletableFuture<Optional<String>> sharedPing() {
-    if (ping == null || ping.isDone()) {
-      ping = CompletableFuture.runAsync(client::ping, Daemons::start).handle((unused, failure) ->
+    if (ping == null || ping.isDone() || !pinger.isAlive()) {
+      ping = CompletableFuture.runAsync(client::ping, this::startPinger).handle((unused, failure) ->
           Optional.ofNullable(failure).map(wrapper -> wrapper.getCause().toString()));
     }
     return ping;
+  }
+
+  private void startPinger(Runnable task) {
+    pinger = Daemons.newThread(task);
+    pinger.start();
   }
 }

@@ -52,8 +52,9 @@ final class JobLock {
       Optional<Entry> entry = client.get(key);
       if (entry.isEmpty() || !timeIn(entry.get()).isAfter(ClockProvider.now())) {
         revision = entry.map(Entry::revision).orElse(0L);
-        started = Optional.of(reserve(times));
+        Reservation reservation = reserve(times);
         lease.onLost(loss -> release());
+        started = Optional.of(reservation);
       }
       return started;
     } finally {
@@ -117,14 +118,21 @@ final class JobLock {
       long left = Duration.between(ClockProvider.now(), times.getLockAtMostUntil()).toMillis();
       expired.completeOnTimeout(true, left, TimeUnit.MILLISECONDS).thenAccept(over -> {
         if (over) {
-          Daemons.start(this::expire);
+          try {
+            Daemons.start(this::expire);
+          } catch (OutOfMemoryError e) { // otherwise a job that hangs would keep its lock
+            expire();
+          }
         }
       });
     }
 
     private void expire() {
-      LOG.warn("the job has lost the lock " + key + ", because its lockAtMostFor is over");
-      release();
+      try {
+        LOG.warn("the job has lost the lock " + key + ", because its lockAtMostFor is over");
+      } finally {
+        release();
+      }
     }
 
     @Override
