@@ -60,7 +60,7 @@ func newReader(path string) *reader {
 	r := &reader{Target: Target{Path: path}, flags: cmd.Flags(), lines: map[string]int{}}
 	r.planFlags.Define(&cmd)
 	r.rolloutFlags.Define(&cmd)
-	r.flags.Int(treefile.TargetMark, 0, "")
+	r.flags.IntVar(&r.planFlags.TargetVersion, treefile.TargetMark, 0, "")
 	r.flags.StringVar(&r.Prefix, "prefix", "", "")
 	r.flags.StringVar(&r.Source, "source", "", "")
 	flagfile.Annotate(r.flags, flagfile.TakesList, "override", "exclude", "stages")
@@ -126,8 +126,8 @@ func (r *reader) check(name, value string) error {
 		return fmt.Errorf("%s contains %s\nType the line again", name, textfile.FindInvisible(value))
 	case strings.Contains(value, "${") || strings.Contains(value, "{{"):
 		return errors.New("a target has no variables\nWrite one target for each environment")
-	case name == treefile.TargetMark && value != "1":
-		return fmt.Errorf("%s must be 1\nA higher number needs a newer fencekv", name)
+	case name == treefile.TargetMark && value != "1" && value != "2":
+		return fmt.Errorf("%s must be 1 or 2\nA higher number needs a newer fencekv", name)
 	case name == "prefix":
 		return trees.ParsePrefix(value)
 	case choices[name] != nil && !slices.Contains(choices[name], value):

@@ -76,7 +76,7 @@ func TestMistakes(t *testing.T) {
 		start + "source: up/secret.yaml":         "does not lead",
 		start + "source: bad\nfiles: merged":     "bad/deep/.env does not lead",
 		start + "source: git":                    "leads into .git",
-		"fencekvTarget: 2":                       "t:1: fencekvTarget must be 1",
+		"fencekvTarget: 3":                       "t:1: fencekvTarget must be 1 or 2",
 		"fencekv-target: 1":                      "Did you mean fencekvTarget?",
 		"fencekvTarget: 1\nprefix: app":          "t:2: prefix \"app\" must end in a slash",
 		"fencekvTarget: 1\nprefix: ${ENV}/":      "t:2: a target has no variables",

@@ -67,6 +67,7 @@ type Flags struct {
 	exclude     []string
 
 	Target          string // the file that has set these flags, if any
+	TargetVersion   int    // of that file, or 0 without one
 	expandOverrides bool
 	isOverride      bool // these are the flags for a file of --override
 }
