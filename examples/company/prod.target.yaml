@@ -1,4 +1,4 @@
-fencekvTarget: 1
+fencekvTarget: 2
 prefix: cfg/prod/
 source: config
 files: sections

@@ -1,4 +1,4 @@
-fencekvTarget: 1
+fencekvTarget: 2
 prefix: cfg/staging/
 source: config
 files: sections

@@ -1,4 +1,4 @@
-fencekvTarget: 1
+fencekvTarget: 2
 prefix: secrets/prod/web/
 source: "-" # standard input
 prune: false # keep the passwords that the input lacks

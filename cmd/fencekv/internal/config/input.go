@@ -120,7 +120,7 @@ func loadSaved(a *cli.App, cmd *cobra.Command, path string) (*plans.Saved, error
 		return nil, fmt.Errorf("%s is empty. Nothing was changed\n%s", path, targets.Example)
 	}
 	if isNoPlan {
-		return nil, fmt.Errorf("%s needs the prefix, because %s is not a saved plan\n%s FILE PREFIX/\nA target needs no prefix. It is a file with the line fencekvTarget: 1",
+		return nil, fmt.Errorf("%s needs the prefix, because %s is not a saved plan\n%s FILE PREFIX/\nA target needs no prefix. It is a file with the line fencekvTarget: 2",
 			cmd.Name(), cmp.Or(term.Mark(path == "-", "its input"), path), cmd.CommandPath())
 	}
 	return saved, cmp.Or(err, cli.RefuseFlags(cmd, "a saved plan", plans.MakingFlags...))

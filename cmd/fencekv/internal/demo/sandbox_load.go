@@ -46,7 +46,7 @@ func parseLoad(a *cli.App, value string) (file loadedFile, err error) {
 	}
 	at := strings.LastIndexByte(value, '=')
 	if at <= 0 {
-		return file, fmt.Errorf("--load %q must be FILE=PREFIX/, or a file with the line fencekvTarget: 1\nFor example: --load web.yaml=cfg/web/", value)
+		return file, fmt.Errorf("--load %q must be FILE=PREFIX/, or a file with the line fencekvTarget: 2\nFor example: --load web.yaml=cfg/web/", value)
 	}
 	file = loadedFile{path: a.ExpandHome(value[:at]), prefix: value[at+1:]}
 	if file.path == "-" {

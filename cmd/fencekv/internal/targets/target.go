@@ -22,7 +22,7 @@ import (
 )
 
 // Example is the advice for a target that is incomplete.
-const Example = "A target has at least three lines, such as:\n  fencekvTarget: 1\n  prefix: app/web/\n  source: web.yaml"
+const Example = "A target has at least three lines, such as:\n  fencekvTarget: 2\n  prefix: app/web/\n  source: web.yaml"
 
 // Target is a target file, with its defaults filled in. Its paths are those that this process can open.
 type Target struct {
