@@ -166,7 +166,7 @@ func TestLockCoversWhatItsCommandWrites(t *testing.T) {
 	txn, txnWithTokens := ops("txn.json", ""), ops("tokens.json", `,"tokens":[9]`)
 	const sent = ""
 	uncovered := func(resource, wanted string) string {
-		return fmt.Sprintf("fencekv: the lock \"deploy\" does not cover %s\nLock %s instead. Or use a transaction that checks a key of your lock: see fencekv txn --help.\n"+
+		return fmt.Sprintf("fencekv: the lock \"deploy\" does not cover %s\nLock %s instead. Or use a transaction that lists your token and checks a key of your lock: see fencekv txn --help.\n"+
 			"With --fence-token '' the write is not fenced: it succeeds even after your lock is lost.\n", resource, wanted)
 	}
 	version, prefix := uncovered("app/version", "app/version or app/"), uncovered("app/", "app/")

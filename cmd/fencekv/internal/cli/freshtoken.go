@@ -41,16 +41,21 @@ func (f *globalFlags) emptyTokenReason() string {
 
 // warningOfLock returns the warning for a command that takes the lock of resource, or "" if it needs none.
 func (a *App) warningOfLock(resource string) string {
-	var lines string
-	if source := a.Flags.emptyToken; source != "" {
-		guarded := `--fence-token "${T:?}"`
-		if source == EnvFenceToken {
-			guarded = EnvFenceToken + `="${T:?}"`
-		}
-		lines = fmt.Sprintf("%s is empty, so this command takes the lock of %s itself, and may overwrite a newer holder's work\n"+
-			"in a script, write %s, which fails if T is empty\n", source, resource, guarded)
+	return a.warningOfEmpty("this command takes the lock of "+resource+" itself") + a.warningOfCover("this command", resource)
+}
+
+// warningOfEmpty returns a warning that names the effect of an empty token, or "" if the token isn't empty.
+func (a *App) warningOfEmpty(effect string) string {
+	source := a.Flags.emptyToken
+	if source == "" {
+		return ""
 	}
-	return lines + a.warningOfCover("this command", resource)
+	guarded := `--fence-token "${T:?}"`
+	if source == EnvFenceToken {
+		guarded = EnvFenceToken + `="${T:?}"`
+	}
+	return fmt.Sprintf("%s is empty, so %s, and may overwrite a newer holder's work\n"+
+		"in a script, write %s, which fails if T is empty\n", source, effect, guarded)
 }
 
 // warningOfCover returns a warning if the command runs under a lock that covers resource, and so seems to
@@ -63,9 +68,9 @@ func (a *App) warningOfCover(taker, resource string) string {
 	return fmt.Sprintf("%s takes a fresh token for %s instead of using that of the lock %q, so it can write even after that lock is lost\n", taker, resource, lock)
 }
 
-// WarnOfTTL runs a put with a TTL. It warns if that bypasses the lock that the command runs under.
+// WarnOfTTL runs a put with a TTL. It warns if the user may have meant to write under another token.
 func (a *App) WarnOfTTL(key string, put func() error) error {
-	return a.warnAround(a.warningOfCover("--ttl", key), put)
+	return a.warnAround(a.warningOfEmpty("--ttl takes a fresh token for "+key)+a.warningOfCover("--ttl", key), put)
 }
 
 // warnAround runs write with a warning, which may be empty. With -o json, programs read a refusal from

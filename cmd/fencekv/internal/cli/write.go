@@ -262,7 +262,7 @@ type uncoveredError struct{ lock, resource string }
 
 func (e *uncoveredError) Error() string {
 	return fmt.Sprintf("the lock %q does not cover %s\n"+
-		"Lock %s instead. Or use a transaction that checks a key of your lock: see fencekv txn --help.\n"+
+		"Lock %s instead. Or use a transaction that lists your token and checks a key of your lock: see fencekv txn --help.\n"+
 		"With --fence-token '' the write is not fenced: it succeeds even after your lock is lost.",
 		e.lock, term.Printable(e.resource), term.Printable(wire.LocksFor(e.resource)))
 }

@@ -35,7 +35,13 @@ token of the fencekv lock it runs under. That lock must cover every key that is
 written. To write under several locks, list their tokens in the file.
 
 To write a key that has no fence only while you hold a lock, list the token in
-the file, and add a check of a key that the lock covers.`,
+the file, and check a key that the lock covers. For the lock job and token 7:
+
+  {"resource": "job", "tokens": [7], "ops": [
+    {"op": "check", "key": "job", "ifRevision": 0},
+    {"op": "put", "key": "other", "value": "done"}]}
+
+A check needs a condition. This one says that there is no key job.`,
 		Example: "  fencekv txn changes.json",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
