@@ -57,7 +57,7 @@ func (r *rollout) report() {
 // values, even if it was healthy with them at first.
 func (r *rollout) reportEnd(code int, err error) {
 	switch refusal := r.refusal(); {
-	case r.ending || r.quitting:
+	case r.life.state != serving:
 		r.reporter.Stopping()
 	case refusal != nil:
 		r.reporter.Refused(r.seen, refusal)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
@@ -39,10 +38,8 @@ type rollout struct {
 	hasWorked bool             // the command has been healthy in this process
 	staysUp   <-chan time.Time // fires when it has run for --healthy-after without a trial; may be nil
 
-	changed  bool        // the command was restarted for a change
-	ending   bool        // somebody has asked the command to end
-	quitting bool        // the same, maybe: it got SIGQUIT
-	quit     *time.Timer // if the command still runs then, SIGQUIT did not ask it to end
+	life      life
+	restarted bool // the command was restarted for a change
 }
 
 // configuration is one version of the keys, with the environment that they make.
@@ -62,8 +59,7 @@ func (c *configuration) same(other *configuration) bool {
 
 // rollOut runs the command until it ends. The exit code is valid even with an error.
 func (x *executor) rollOut(ctx context.Context, c *cli.Caller) (int, error) {
-	r := &rollout{executor: x, quit: time.NewTimer(0)}
-	r.quit.Stop()
+	r := &rollout{executor: x}
 	r.reporter = x.cfg.NewReporter(x.app, c, filepath.Base(x.path))
 	defer r.reporter.Close()
 	proc.ReapOrphans()
@@ -149,34 +145,47 @@ func (r *rollout) supervise(ctx context.Context) (int, error) {
 	return r.ExitCode(), nil
 }
 
+func (r *rollout) facts() execFacts {
+	f := execFacts{
+		life: r.life.state, exited: r.Over(), restarted: r.restarted,
+		onTrial: r.onTrial(), trialFailed: r.failure != nil, canRevert: r.worked != nil,
+		settling: r.settle.Pending(), hasNewest: r.newest.same(r.running), newestRefused: r.newest.id == r.refused,
+	}
+	if f.exited {
+		f.exitCode = r.ExitCode()
+	}
+	return f
+}
+
 func (r *rollout) prepare(context.Context) step {
-	switch {
-	case r.Over() && (r.ending || r.quitting || !r.onTrial() || r.worked == nil),
-		r.Over() && r.ExitCode() == 0 && !r.changed: // a job that has done its work
+	switch r.facts().situation() {
+	case finished:
 		return step{over: true}
-	// The command does not work with the values on trial.
-	case r.Over():
+	case exitedOnTrial:
 		return step{failure: fmt.Errorf("it ended with exit code %d", r.ExitCode())}
-	case r.failure != nil && !r.ending && !r.quitting:
+	case failedTrial:
 		return step{failure: r.failure}
-	case r.ending || r.quitting || r.settle.Pending():
-		// Nothing may change now.
-	case r.newest.same(r.running):
-		// There is nothing to do, except to wait for the end of a trial.
-		if !r.onTrial() {
-			r.refused = ""
-			r.turns.giveBack()
-		}
-	case r.newest.id == r.refused:
+	case onHold:
+	case upToDate:
+		r.refused = ""
+		r.turns.giveBack()
+	case keepingOld:
 		r.warnOthers() // the turn may have come after the refusal
 		return step{yields: r.hasWorked && len(r.seen.Held) > 0}
-	case r.cfg.signal == 0 && r.missing():
-		r.turns.giveBack()
-		r.settle.Again()
-	default:
-		return step{change: true, inTurn: r.cfg.signal == 0}
+	case outdated:
+		return r.prepareChange()
 	}
 	return step{}
+}
+
+func (r *rollout) prepareChange() step {
+	restarts := r.cfg.signal == 0
+	if restarts && r.missing() {
+		r.turns.giveBack()
+		r.settle.Again()
+		return step{}
+	}
+	return step{change: true, inTurn: restarts}
 }
 
 func (r *rollout) apply(context.Context) error {
@@ -184,7 +193,7 @@ func (r *rollout) apply(context.Context) error {
 		r.notify(r.newest)
 		return nil
 	}
-	r.changed = true
+	r.restarted = true
 	return r.try(r.newest)
 }
 
@@ -193,7 +202,7 @@ func (r *rollout) idle() []event {
 	return []event{
 		on(r.WhenEnded(), func(struct{}) {}),
 		on(r.signals, r.forward),
-		on(r.quit.C, func(time.Time) { r.quitting = false }),
+		on(r.life.outlived, func(time.Time) { r.life.resume() }),
 		on(r.signaled, func(time.Time) { r.signaled = nil }),
 		on(r.health.result, r.endTrial),
 		on(r.staysUp, func(time.Time) { r.hasWorked = true }),
@@ -311,11 +320,11 @@ func (r *rollout) warnOthers() {
 // the meantime.
 func (r *rollout) restart(c *configuration) (err error) {
 	r.stop()
-	if r.ending {
+	if r.life.state == ending {
 		return nil
 	}
-	r.running, r.quitting = c, false // the new command has not seen the signal
-	r.quit.Stop()
+	r.running = c
+	r.life.resume()
 	r.Process, err = r.app.Host.Start(proc.Command{
 		Path: r.path, Argv: r.cfg.argv, Env: c.env, Grace: r.cfg.killAfter,
 		Stdin: r.app.Stdin, Stdout: term.HandOver(r.app.Stdout), Stderr: term.HandOver(r.app.Stderr),
@@ -351,7 +360,7 @@ func (r *rollout) stop() {
 // finish ends the supervision of a command that has exited for good. If it was asked to, the processes
 // that it has left get --kill-after to follow.
 func (r *rollout) finish() {
-	if !r.ending && !r.quitting {
+	if r.life.state == serving {
 		r.Close()
 		return
 	}
@@ -376,15 +385,9 @@ func (r *rollout) awaitGone() {
 
 // forward passes a signal on to the command. If the signal may ask it to end, it is not restarted.
 func (r *rollout) forward(s proc.Signal) {
-	switch {
-	case s.Number == syscall.SIGTERM, s.Number == syscall.SIGINT && !s.Ignored():
-		r.ending = true
-		r.quit.Stop()
+	r.life.noteSignal(s, r.cfg.killAfter)
+	if r.life.state == ending {
 		r.turns.giveBack()
-	case s.Number == syscall.SIGQUIT, s.Number == syscall.SIGINT, s.Number == syscall.SIGHUP && s.ToGroup:
-		// Some programs end, and others print their stacks or ignore the signal.
-		r.quitting = true
-		r.quit.Reset(r.cfg.killAfter)
 	}
 	r.Signal(s)
 }
