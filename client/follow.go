@@ -68,7 +68,7 @@ func AllowEmpty() FollowOption { return func(f *follower) { f.allowEmpty = true 
 //   - With [Report], your own error says that you have refused the newest keys.
 //
 // For keys that expire, such as a list of live servers, pass [KeepLeased]. To take part in rollouts in
-// stages, pass [Stages].
+// stages, pass [Stages]. To tell them whether your program keeps working, pass [Health].
 //
 // Follow ends only when ctx ends, and the last error is that of ctx.
 func (c *Client) Follow(ctx context.Context, prefix string, options ...FollowOption) iter.Seq2[*Tree, error] {
@@ -79,9 +79,12 @@ func (c *Client) Follow(ctx context.Context, prefix string, options ...FollowOpt
 			option(f)
 		}
 		var r *Reporter
-		if f.use != nil {
-			r = c.NewReporter(ReporterOptions{Prefixes: []string{prefix}, Stages: f.staged})
+		if f.use != nil || f.health != nil {
+			r = c.NewReporter(ReporterOptions{Prefixes: []string{prefix}, Stages: f.staged, Health: f.health, HealthyWithin: f.healthyWithin})
 			defer r.Close()
+			if f.health != nil {
+				defer context.AfterFunc(ctx, r.Stopping)()
+			}
 			f.reportTo(r)
 		}
 		run := f.run
@@ -102,6 +105,9 @@ type follower struct {
 	staged     bool
 	use        func(*Tree) error // see Report; may be nil
 	grace      *grace            // see KeepLeased; may be nil
+
+	health        func(context.Context) error // see Health; may be nil
+	healthyWithin time.Duration
 
 	watch watch // owned by readStream while that runs
 	tree  *Tree // the keys that the caller knows; nil before the first read

@@ -17,7 +17,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// ConfigOptions are the options of FollowConfig. Its functions never run at the same time.
+// ConfigOptions are the options of FollowConfig. Its functions never run at the same time, except for Health.
 type ConfigOptions[T any] struct {
 	// Layers are prefixes that end in a slash. A later one overrides the earlier ones. You need the right read on
 	// each, and rollout on the last.
@@ -48,6 +48,14 @@ type ConfigOptions[T any] struct {
 	// OnError gets each refusal, each [CutOffError], doubtful values such as a duration of 30, and trouble with
 	// the cache or the reports. Default: a warning to log/slog. Warnings about unused keys always go there.
 	OnError func(error)
+
+	// Health says whether your program works, so that a rollout undoes a change that breaks it. It runs every 5 s
+	// from a second after the first value on, and changes neither Current nor Err. [ReporterOptions.Health] has
+	// the rules. Call [LiveConfig.Stopping] when a shutdown begins.
+	Health func(context.Context) error
+	// HealthyWithin is how long Health may fail after a start or a new value, before that is a refusal.
+	// Default: a minute.
+	HealthyWithin time.Duration
 }
 
 // LiveConfig is configuration that stays current until Close. It is one consumer, which rollouts wait for and
@@ -92,6 +100,9 @@ func FollowConfig[T any](ctx context.Context, c *Client, o ConfigOptions[T]) (*L
 	if o.RetryCheckFor < 0 {
 		return nil, errors.New("client: RetryCheckFor is negative")
 	}
+	if o.HealthyWithin < 0 {
+		return nil, errors.New("client: HealthyWithin is negative")
+	}
 	o.Layers, o.Optional = slices.Clone(o.Layers), slices.Clone(o.Optional)
 	if o.OnError == nil {
 		o.OnError = func(err error) {
@@ -99,9 +110,10 @@ func FollowConfig[T any](ctx context.Context, c *Client, o ConfigOptions[T]) (*L
 		}
 	}
 	l := &LiveConfig[T]{options: o, cache: newConfigCache(o.Cache, o.Layers, c.cfg.Endpoints), retries: checkRetries{limit: o.RetryCheckFor}}
-	l.reporter = c.NewReporter(ReporterOptions{Prefixes: o.Layers, Name: o.Name, Stages: true, OnError: func(err error) {
-		l.warn(fmt.Errorf("%s: %w", unseenWarning, err))
-	}})
+	l.reporter = c.NewReporter(ReporterOptions{
+		Prefixes: o.Layers, Name: o.Name, Stages: true, Health: o.Health, HealthyWithin: o.HealthyWithin,
+		OnError: func(err error) { l.warn(fmt.Errorf("%s: %w", unseenWarning, err)) },
+	})
 	if l.reporter.key == nil {
 		return nil, errors.New("client: a layer covers the program's own report under " + wire.RolloutPrefix)
 	}
@@ -128,6 +140,10 @@ func (l *LiveConfig[T]) Err() error {
 	}
 	return nil
 }
+
+// Stopping ends the health checks, so that a drain is not taken for sickness. Call it when a shutdown begins, and
+// Close at its end. Updates continue until then.
+func (l *LiveConfig[T]) Stopping() { l.reporter.Stopping() }
 
 // Close stops the updates, and waits up to three seconds to remove the report. It doesn't wait for a function of
 // the options. Rollouts take Close for an orderly exit, unless it is deferred and runs during a panic.

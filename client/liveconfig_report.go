@@ -1,6 +1,10 @@
 package client
 
-import "context"
+import (
+	"context"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
 
 // This file has what only a LiveConfig needs of its Reporter.
 
@@ -9,7 +13,7 @@ func (r *Reporter) forgetRevisions() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stopDelay()
-	r.newest = report{}
+	r.said, r.newest = statement{}, wire.ConsumerReport{}
 }
 
 // hide keeps the values of a document out of later reasons, although no report was about them.
@@ -23,6 +27,7 @@ func (r *Reporter) hide(document []byte) {
 func (r *Reporter) leave(orderly bool) {
 	r.mu.Lock()
 	r.stopDelay()
+	r.stopHealth()
 	r.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), r.closeTimeout())
 	defer cancel()

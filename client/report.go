@@ -31,6 +31,16 @@ type ReporterOptions struct {
 	// makes a difference to it. Otherwise a rollout looks for another canary. It also says that a key under a
 	// later prefix overrides the one with the same name under an earlier prefix.
 	Stages bool
+
+	// Health, if set, says whether your program works. Its checks begin after Healthy, and pause from Trying until
+	// the next Healthy. They run every 5 s in another goroutine, never overlap, and fail after 3 s or with a panic.
+	// New values count as healthy only once a check has passed. After that, three failures in a row are reported
+	// as a refusal, until two checks in a row pass. The check only reports, and a rollout decides whether its
+	// change is to blame. Call Stopping when a shutdown begins.
+	Health func(context.Context) error
+	// HealthyWithin is how long Health may fail after a start or new values, before that is a refusal.
+	// Default: a minute.
+	HealthyWithin time.Duration
 }
 
 // Reporter tells the store whether your program works with its keys. `fencekv rollout status` shows
@@ -47,19 +57,23 @@ type Reporter struct {
 	key     *Registration // nil if the program can't report
 	started time.Time
 
-	mu         sync.Mutex  // guards the fields below
-	newest     report      // zero before the first one
-	delayed    *time.Timer // passes newest on to key; nil if that has it
+	mu         sync.Mutex          // guards the fields below
+	said       statement           // the program's latest; zero before the first one
+	check      *healthCheck        // nil without ReporterOptions.Health
+	newest     wire.ConsumerReport // made of those two
+	delayed    *time.Timer         // passes newest on to key; nil if that has it
 	quiet      *backoff.ExponentialBackOff
 	quietUntil time.Time
 	reasons    reasons
 	stopping   bool
 }
 
-// report is one state of a program.
-type report struct {
-	wire.ConsumerReport
-	cause string // of a refusal, before values were hidden
+// statement is what a program says about some keys.
+type statement struct {
+	state  string
+	about  subject
+	cause  string // of a refusal, before values were hidden
+	reason string // the same, afterwards
 }
 
 const (
@@ -97,6 +111,7 @@ func (c *Client) NewReporter(o ReporterOptions) *Reporter {
 			o.OnError(err)
 		}
 	}
+	r.check = newHealthCheck(o)
 	r.key = c.newRegistration(key, fmt.Sprintf("%.64s", oneLine(o.Name)),
 		RegisterOptions{TTL: DefaultTTL, ContentType: wire.TypeJSON, OnError: onError}, reportPace)
 	return r
@@ -133,22 +148,25 @@ func (r *Reporter) Refused(t *Tree, why error) {
 }
 
 // Stopping says that somebody has asked your program to exit. If it is still trying its keys at Close, that then
-// doesn't count against them.
+// doesn't count against them. It also ends the health checks, so that a drain is not taken for sickness.
 func (r *Reporter) Stopping() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stopping = true
+	r.stopHealth()
 }
 
 // Close removes the report, and waits up to three seconds for that. If your program is not healthy then, a
-// rollout counts it as failed, except after Stopping.
+// rollout counts it as failed, except after Stopping. The health check plays no part in that.
 func (r *Reporter) Close() {
 	if r.key == nil {
 		return
 	}
 	r.mu.Lock()
 	r.stopDelay()
-	orderly := r.newest.State == wire.ConsumerHealthy || r.stopping && r.newest.State == wire.ConsumerTrying
+	r.stopHealth()
+	orderly := r.said.state == wire.ConsumerHealthy || r.stopping && r.said.state == wire.ConsumerTrying
+	sick := r.newest.Sick
 	r.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), r.closeTimeout())
 	defer cancel()
@@ -156,7 +174,8 @@ func (r *Reporter) Close() {
 	var farewell func(context.Context, uint64)
 	if orderly {
 		farewell = r.sayStopped
-	} else {
+	}
+	if !orderly || sick {
 		r.key.flush(ctx) // the last report must show how the program has ended
 	}
 	_ = r.key.remove(ctx, farewell) // if this fails, the key ends with its TTL
@@ -191,39 +210,59 @@ func (r *Reporter) set(state string, t subject, cause string) bool {
 func (r *Reporter) repeat(t *Tree) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.newest.State != "" {
-		r.setLocked(r.newest.State, subject{Tree: t}, r.newest.cause)
+	if r.said.state != "" {
+		r.setLocked(r.said.state, subject{Tree: t}, r.said.cause)
 	}
 }
 
 // The callers of the methods below hold r.mu.
 
 func (r *Reporter) setLocked(state string, t subject, cause string) bool {
-	last := r.newest
-	retried := state == wire.ConsumerTrying && last.State == wire.ConsumerRefused // a rollout must not miss the refusal
-	if r.key == nil || last.Revision == t.Revision && slices.Equal(last.Held, t.Held) && (last.State == state && last.cause == cause || retried) {
+	if r.key == nil {
 		return false
 	}
-	r.newest = report{cause: cause, ConsumerReport: wire.ConsumerReport{
-		Name: r.options.Name, Prefixes: r.options.Prefixes, State: state, StartedMs: r.started.UnixMilli(),
-		Revision: t.Revision, Running: last.Running, Reason: r.reasons.shown(cause, t, state == wire.ConsumerHealthy),
-		Stages: r.options.Stages, Held: t.Held, RunningHeld: last.RunningHeld, Tried: last.Tried,
-	}}
-	if state == wire.ConsumerHealthy {
-		r.newest.Running, r.newest.RunningHeld = t.Revision, t.Held
+	r.tellHealth(state)
+	last := r.newest
+	sameKeys := last.Revision == t.Revision && slices.Equal(last.Held, t.Held)
+	repeated := r.said.state == state && r.said.cause == cause
+	retried := state == wire.ConsumerTrying && r.said.state == wire.ConsumerRefused // a rollout must not miss the refusal
+	if sameKeys && (repeated || retried) {
+		return false
 	}
-	if r.options.Stages && state != wire.ConsumerHealthy {
-		r.newest.Tried = &wire.Tried{Revision: t.Revision, Held: t.Held}
-	} else if r.options.Stages && last.Tried == nil {
-		r.newest.Tried = &wire.Tried{}
-	}
-	r.newest.Failed = firstFailure(last.Failed, state, t.Revision)
-	if state == wire.ConsumerHealthy && last.State == state {
+	onlyRevision := repeated && state == wire.ConsumerHealthy
+	t.Tree = &Tree{Revision: t.Revision, Held: t.Held, Keys: t.Keys} // the caller may reuse its Tree
+	r.said = statement{state, t, cause, r.reasons.shown(cause, t, state == wire.ConsumerHealthy)}
+	r.compose()
+	if onlyRevision {
 		r.sendWhenQuiet()
 	} else {
 		r.send()
 	}
 	return true
+}
+
+// compose makes the newest report of what the program says, and of its health check.
+func (r *Reporter) compose() {
+	last, t := r.newest, r.said.about
+	state, sick := r.check.combine(r.said.state)
+	r.newest = wire.ConsumerReport{
+		Name: r.options.Name, Prefixes: r.options.Prefixes, State: state, StartedMs: r.started.UnixMilli(),
+		Revision: t.Revision, Running: last.Running, Reason: r.said.reason, Failed: firstFailure(last.Failed, state, t.Revision),
+		Stages: r.options.Stages, Held: t.Held, RunningHeld: last.RunningHeld, Tried: last.Tried,
+		HasCheck: r.check != nil, Sick: sick,
+	}
+	if sick {
+		r.newest.Reason = sickPrefix + r.reasons.shown(r.check.failure, t, true)
+	}
+	if state == wire.ConsumerHealthy {
+		r.newest.Running, r.newest.RunningHeld = t.Revision, t.Held
+	}
+	// Only the program knows whether keys make a difference to it. Sickness must not make it a canary.
+	if r.options.Stages && r.said.state != wire.ConsumerHealthy {
+		r.newest.Tried = &wire.Tried{Revision: t.Revision, Held: t.Held}
+	} else if r.options.Stages && last.Tried == nil {
+		r.newest.Tried = &wire.Tried{}
+	}
 }
 
 // firstFailure returns wire.ConsumerReport.Failed after a report. A program that goes back to older keys has
@@ -259,7 +298,7 @@ func (r *Reporter) sendWhenQuiet() {
 
 func (r *Reporter) send() {
 	r.stopDelay()
-	value, _ := json.Marshal(r.newest.ConsumerReport) // it has only texts and numbers
+	value, _ := json.Marshal(r.newest) // it has only texts and numbers
 	r.key.update(value, r.newest.State != wire.ConsumerHealthy)
 }
 
@@ -276,7 +315,10 @@ func Report(use func(*Tree) error) FollowOption { return func(f *follower) { f.u
 
 // reportTo makes the follower pass each Tree to use before the caller gets it.
 func (f *follower) reportTo(r *Reporter) {
-	yield := f.yield
+	yield, use := f.yield, f.use
+	if use == nil { // it has only a health check
+		use = func(*Tree) error { return nil }
+	}
 	f.yield = func(t *Tree, err error) bool {
 		if _, empty := errors.AsType[*NoKeysError](err); empty {
 			r.Refused(f.tree, err)
@@ -285,7 +327,7 @@ func (f *follower) reportTo(r *Reporter) {
 			return yield(nil, err)
 		}
 		r.Trying(t)
-		if err := f.use(t); err != nil {
+		if err := use(t); err != nil {
 			r.Refused(t, err)
 			return yield(nil, fmt.Errorf("refused the keys of revision %d: %w", t.Revision, err))
 		}

@@ -92,6 +92,8 @@ func (a *goAdapter) call(o order) (err error) {
 		err = a.hold(ctx, duration(o.GraceMs))
 	case "follow":
 		err = a.follow(ctx, duration(o.ForMs))
+	case "health":
+		err = a.followWithHealth(ctx, o)
 	case "register":
 		err = a.register(duration(o.ForMs))
 	case "keep":
@@ -121,6 +123,43 @@ func (a *goAdapter) follow(ctx context.Context, d time.Duration) error {
 	}
 	<-time.After(d)
 	config.Close()
+	return nil
+}
+
+func (a *goAdapter) followWithHealth(ctx context.Context, o order) error {
+	type settings struct {
+		A   int
+		Bad bool
+	}
+	config, err := client.FollowConfig(ctx, a.client, client.ConfigOptions[settings]{
+		Layers: []string{"k/"}, Name: "adapter", OnError: func(error) {},
+		Health: a.checkHealth, HealthyWithin: duration(o.WithinMs),
+		Check: func(s *settings) error {
+			if s.Bad {
+				return errors.New("bad")
+			}
+			return nil
+		},
+	})
+	if err != nil {
+		return err
+	}
+	if o.StoppingMs > 0 {
+		<-time.After(duration(o.StoppingMs))
+		config.Stopping()
+	}
+	<-time.After(duration(o.ForMs - o.StoppingMs))
+	config.Close()
+	return nil
+}
+
+// checkHealth ignores its context, like a function that hangs.
+func (a *goAdapter) checkHealth(context.Context) error {
+	got := a.ask(event{AtMs: a.now(), Check: true})
+	<-time.After(duration(got.AfterMs))
+	if got.Fault != "" {
+		return errors.New(got.Body)
+	}
 	return nil
 }
 

@@ -31,6 +31,11 @@ func TestGo(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { runLoadCase(t, c, newGoAdapter(t)) })
 		})
 	}
+	for _, c := range healthCases {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { runHealthCase(t, c, newGoAdapter(t)) })
+		})
+	}
 	runLossyProxy(t, func(t *testing.T, run func(adapter)) {
 		synctest.Test(t, func(t *testing.T) { run(newGoAdapter(t)) })
 	})
@@ -115,6 +120,12 @@ func runProgram(t *testing.T, name string, args ...string) {
 	}
 	for _, c := range slices.Concat(loadCases, lossyCases, reportCases) {
 		t.Run(c.name, func(t *testing.T) { runLoadCase(t, c, program) })
+		if broken != nil {
+			t.Fatal(broken)
+		}
+	}
+	for _, c := range healthCasesFor(t) {
+		t.Run(c.name, func(t *testing.T) { runHealthCase(t, c, program) })
 		if broken != nil {
 			t.Fatal(broken)
 		}

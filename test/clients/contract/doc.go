@@ -28,4 +28,12 @@
 // for "forMs", and then end in an orderly way: follow (the layer "k/", with its report), register, and keep (a lock).
 // In reports_test.go the configuration changes meanwhile.
 // The Go client also runs them over links. Package network has the faults that need real connections.
+//
+// The cases in health_test.go make the call health. It is like follow, but the program refuses a document with
+// the key "bad", and has a health check. "withinMs" is the time for the first pass, or 0 for the default. Unless
+// "stoppingMs" is 0, the program says after that part of "forMs" that its shutdown begins. The check asks the test:
+//
+//	{"check":true}                                {"afterMs", "fault", "body"}
+//
+// It returns after afterMs, even if it is canceled. With a fault it fails, and the body is its message.
 package contract

@@ -24,12 +24,16 @@ type order struct {
 	GraceMs   float64  `json:"graceMs"`
 	Watches   int      `json:"watches"`
 	ForMs     float64  `json:"forMs"`
+
+	WithinMs   float64 `json:"withinMs"`
+	StoppingMs float64 `json:"stoppingMs"`
 }
 
-// event is a connection, a request or a verdict.
+// event is a connection, a request, a health check or a verdict.
 type event struct {
 	AtMs                              float64
 	Connect                           string
+	Check                             bool
 	Method, URL, Body                 string
 	Headers                           map[string]string
 	Outcome, Code, RequestID, Message string
@@ -78,7 +82,7 @@ func runCase(t *testing.T, c testCase, client adapter) {
 	endpoints := endpointsOf(c.nodes)
 	for _, next := range c.calls {
 		j.call, j.done, j.began = next, 0, math.NaN()
-		o := order{next.kind, endpoints, next.options.number("idle"), next.options["id"], next.options.number("wait"), cmp.Or(next.options.number("grace"), holdTTLMs/10), int(next.options.number("watches")), 0}
+		o := order{next.kind, endpoints, next.options.number("idle"), next.options["id"], next.options.number("wait"), cmp.Or(next.options.number("grace"), holdTTLMs/10), int(next.options.number("watches")), 0, 0, 0}
 		if verdict := client(o, j.respond); !t.Failed() {
 			j.checkVerdict(verdict)
 		}

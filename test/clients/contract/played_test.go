@@ -39,6 +39,11 @@ const (
 	crowded     // puts, updates and farewells get 429, but renewals succeed
 	swamped     // the same, and Retry-After says 5 s
 	fenced      // updates are refused
+
+	touched    // at fromMs, a write makes no difference to the configuration, or undoes spoiled
+	spoiled    // at fromMs, the configuration gets a key that the program refuses
+	checkFails // the health check fails
+	checkHangs // it passes when the fault is over
 )
 
 const (
@@ -51,7 +56,7 @@ const (
 
 // exchange is a request, or a dial that was refused.
 type exchange struct {
-	kind       string // dial, upgrade, status, read, poll, put (with a new lease), update, renew, release or farewell
+	kind       string // dial, upgrade, status, read, poll, put (with a new lease), update, renew, release, farewell or check
 	state      string // of the report in a put or an update
 	request    event
 	node       string
@@ -68,6 +73,7 @@ type playedCluster struct {
 	exchanges []exchange
 	conns     map[string][]playedConn // by node
 	random    *rand.Rand              // for the fault lossy
+	served    map[uint64]int          // the number of the configuration at each revision that a response had
 
 	seesConnections bool
 	leader          string // a lone endpoint names itself, so that no client goes around it
@@ -76,7 +82,7 @@ type playedCluster struct {
 type playedConn struct{ openedMs, idleMs float64 }
 
 func newPlayedCluster(faults []fault) *playedCluster {
-	return &playedCluster{faults: faults, leader: "2", beganMs: math.NaN(), conns: map[string][]playedConn{}}
+	return &playedCluster{faults: faults, leader: "2", beganMs: math.NaN(), conns: map[string][]playedConn{}, served: map[uint64]int{}}
 }
 
 func (c *playedCluster) respond(e event) reply {
@@ -85,6 +91,9 @@ func (c *playedCluster) respond(e event) reply {
 	}
 	to, _ := url.Parse(cmp.Or(e.Connect, e.URL)) // the client has parsed it
 	x := exchange{kind: "dial", node: to.Port(), atMs: e.AtMs - c.beganMs, answeredMs: math.Inf(1)}
+	if e.Check {
+		return c.playCheck(x)
+	}
 	if e.Connect != "" {
 		if c.during(down, x.node, x.atMs, x.atMs) == nil {
 			return reply{}
@@ -94,7 +103,7 @@ func (c *playedCluster) respond(e event) reply {
 	}
 	x.kind = kindOf(e, to)
 	x.request = e
-	x.state = reportedState(x)
+	x.state = reportIn(x).State
 	endMs := c.responseTime(x)
 	r := c.playResponse(x, e, endMs+c.beganMs)
 	if outage := c.during(down, x.node, x.atMs, endMs); outage != nil {
@@ -126,23 +135,44 @@ func (c *playedCluster) has(kind faultKind, x exchange) bool {
 	return c.during(kind, x.node, x.atMs, x.atMs) != nil
 }
 
-// version returns the number of the configuration at a time, and its ETag.
-func (c *playedCluster) version(atMs float64) (number int, etag string) {
+// playedConfig is the configuration at one time.
+type playedConfig struct {
+	number   int // 1 at first, and one more after each write
+	document string
+}
+
+func (p playedConfig) etag() string { return fmt.Sprintf(`"%d"`, p.number) }
+
+func (k faultKind) isWrite() bool { return k == changed || k == touched || k == spoiled }
+
+// config returns the configuration at a time. A case lists its writes in their order.
+func (c *playedCluster) config(atMs float64) playedConfig {
+	number, changes, extra := 1, 0, ""
 	for _, f := range c.faults {
-		if f.kind == changed && f.fromMs <= atMs {
-			number++
+		if !f.kind.isWrite() || f.fromMs > atMs {
+			continue
+		}
+		number++
+		extra = ""
+		switch f.kind {
+		case changed:
+			changes++
+		case spoiled:
+			extra = `,"bad":true`
 		}
 	}
-	return number, fmt.Sprintf(`"%d"`, number+1)
+	return playedConfig{number, fmt.Sprintf(`{"a":%d%s}`, changes, extra)}
 }
 
 // pollTime returns for how long a poll waits for news.
 func (c *playedCluster) pollTime(x exchange) float64 {
-	if _, etag := c.version(x.atMs); x.request.Headers["If-None-Match"] != etag {
+	if x.request.Headers["If-None-Match"] != c.config(x.atMs).etag() {
 		return 0
 	}
-	if next := c.during(changed, x.node, x.atMs, x.atMs+pollMs); next != nil {
-		return next.fromMs - x.atMs
+	for _, f := range c.faults {
+		if f.kind.isWrite() && f.fromMs > x.atMs {
+			return min(f.fromMs-x.atMs, pollMs)
+		}
 	}
 	return pollMs
 }
@@ -209,8 +239,8 @@ func kindOf(e event, to *url.URL) string {
 	return "status"
 }
 
-// reportedState returns nothing unless the request stores a report.
-func reportedState(x exchange) string {
+// reportIn returns the zero report unless the request stores one.
+func reportIn(x exchange) wire.ConsumerReport {
 	value := []byte(x.request.Body)
 	var acquire wire.Value
 	if x.kind == "put" && json.Unmarshal(value, &acquire) == nil {
@@ -218,7 +248,7 @@ func reportedState(x exchange) string {
 	}
 	var report wire.ConsumerReport
 	_ = json.Unmarshal(value, &report) // neither has any other body
-	return report.State
+	return report
 }
 
 // verdict returns how a node responds, in the words of cases.txt.
@@ -240,19 +270,21 @@ func (c *playedCluster) verdict(x exchange) try {
 
 // playResponse returns a response that is sent at atMs of the adapter's clock.
 func (c *playedCluster) playResponse(x exchange, e event, atMs float64) reply {
-	version, etag := c.version(atMs - c.beganMs)
+	config := c.config(atMs - c.beganMs)
 	r := play(c.verdict(x), atMs, 15_000)
 	r.Headers[wire.HeaderNode] = "n" + x.node
 	if x.kind != "read" && x.kind != "poll" {
 		return r
 	}
-	if e.Headers["If-None-Match"] == etag {
+	if e.Headers["If-None-Match"] == config.etag() {
 		r.Status, r.Body = http.StatusNotModified, ""
 		return r
 	}
+	revision := uint64(revisionAt(atMs))
+	c.served[revision] = config.number
 	text, _ := json.Marshal(wire.Config{ // it can be encoded
-		Document: fmt.Appendf(nil, `{"a":%d}`, version), Digest: fmt.Sprint("digest", version),
-		ETag: etag, Store: "ours", Revision: uint64(revisionAt(atMs)), Held: []uint64{},
+		Document: []byte(config.document), Digest: fmt.Sprintf("digest%x", config.document),
+		ETag: config.etag(), Store: "ours", Revision: revision, Held: []uint64{},
 	})
 	r.Body = string(text) + "\n"
 	return r

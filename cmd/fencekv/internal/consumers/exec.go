@@ -55,6 +55,10 @@ the other instances don't try them.
 Exit code: the command's own (128 + N if signal N killed it), else 125 fencekv
 failed, 126 the command cannot run, 127 no such command.
 ` + help.Details + `
+--health keeps checking the command, so that a rollout undoes a change that
+breaks it without ending it. A URL must respond with 2xx. Anything else is run
+by sh, with the command's variables. It only reports, and restarts nothing.
+
 With --signal, a change sends that signal to the command and its children
 instead of restarting it, at all instances at once. Its environment stays as it
 was, so the command must read the new values itself.

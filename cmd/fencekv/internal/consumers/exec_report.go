@@ -42,7 +42,8 @@ func (r *rollout) report() {
 	if r.newest.same(r.running) {
 		r.tried = r.seen
 	}
-	if r.onTrial() || r.signaled != nil {
+	mayDrain := r.life.state == mayEnd && r.cfg.HasHealthCheck() // trying pauses the checks
+	if r.onTrial() || r.signaled != nil || mayDrain {
 		r.reporter.Trying(r.tried)
 	} else {
 		r.worked.confirmed = r.tried

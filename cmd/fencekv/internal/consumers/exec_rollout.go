@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
@@ -38,6 +39,8 @@ type rollout struct {
 	hasWorked bool             // the command has been healthy in this process
 	staysUp   <-chan time.Time // fires when it has run for --healthy-after without a trial; may be nil
 
+	checked atomic.Pointer[configuration] // running, for the goroutine of --health
+
 	life      life
 	restarted bool // the command was restarted for a change
 }
@@ -60,6 +63,7 @@ func (c *configuration) same(other *configuration) bool {
 // rollOut runs the command until it ends. The exit code is valid even with an error.
 func (x *executor) rollOut(ctx context.Context, c *cli.Caller) (int, error) {
 	r := &rollout{executor: x}
+	x.cfg.PrepareHealthCheck(x.app, x.secrets, func() []string { return r.checked.Load().env })
 	r.reporter = x.cfg.NewReporter(x.app, c, filepath.Base(x.path))
 	defer r.reporter.Close()
 	proc.ReapOrphans()
@@ -273,6 +277,7 @@ func (r *rollout) notify(c *configuration) {
 	r.health.stop()
 	r.reportTrial()
 	r.running, r.worked, r.signaled = c, c, time.After(r.cfg.healthyAfter)
+	r.checked.Store(c)
 	r.save(c.tree)
 	r.Signal(proc.Signal{Number: r.cfg.signal})
 }
@@ -324,6 +329,7 @@ func (r *rollout) restart(c *configuration) (err error) {
 		return nil
 	}
 	r.running = c
+	r.checked.Store(c)
 	r.life.resume()
 	r.Process, err = r.app.Host.Start(proc.Command{
 		Path: r.path, Argv: r.cfg.argv, Env: c.env, Grace: r.cfg.killAfter,
@@ -388,6 +394,7 @@ func (r *rollout) forward(s proc.Signal) {
 	r.life.noteSignal(s, r.cfg.killAfter)
 	if r.life.state == ending {
 		r.turns.giveBack()
+		r.reporter.Stopping() // a drain is no sickness
 	}
 	r.Signal(s)
 }

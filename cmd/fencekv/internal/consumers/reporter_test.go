@@ -1,12 +1,14 @@
 package consumers
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -109,5 +111,28 @@ func TestReporterReturns(t *testing.T) {
 		}
 		r.Healthy(&client.Tree{})
 		awaitConsumer(t, c, wire.ConsumerHealthy)
+	})
+}
+
+// If this fails, a health check ends its program with a panic, puts a password into the store, or makes an orderly
+// stop look like a crash.
+func TestFollowChecksHealth(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bubble.Start(t, 1).Client()
+		if _, err := c.Put(t.Context(), "app/pass", []byte("hunter22")); err != nil {
+			t.Fatal(err)
+		}
+		check := func(context.Context) error { panic("no login with hunter22") }
+		for _, err := range c.Follow(t.Context(), "app/", client.Health(check, 2*time.Second)) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			const want = "fails its health check: panic: no login with <app/pass>"
+			if got := awaitConsumer(t, c, wire.ConsumerRefused); got.Reason != want {
+				t.Errorf("the reason is %q, want %q", got.Reason, want)
+			}
+			break
+		}
+		awaitConsumer(t, c, "")
 	})
 }

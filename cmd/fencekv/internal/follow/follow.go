@@ -32,6 +32,7 @@ type ConsumerFlags struct {
 
 	MaxParallel int // instances that may apply a change at the same time; 0 for all
 	Quiescence  quiescence
+	health      healthFlags
 
 	reporter *client.Reporter // from NewReporter; nil if the consumer doesn't report
 }
@@ -47,6 +48,7 @@ func (f *ConsumerFlags) Define(cmd *cobra.Command) {
 	flags.IntVar(&f.MaxParallel, "max-parallel", 1, "with --watch, the `number` of instances that may apply a change at the same time; 0 for all")
 	flags.StringVar(&f.name, "name", "", "with --watch, the `name` of this instance in fencekv rollout status (default: program, host and process)")
 	flags.BoolVar(&f.AllowEmpty, "allow-empty", false, "accept that there are no keys under PREFIX/")
+	f.health.define(cmd)
 }
 
 func (f *ConsumerFlags) Complete() (err error) {
@@ -67,7 +69,7 @@ func (f *ConsumerFlags) Complete() (err error) {
 	if f.MaxParallel < 0 {
 		return fmt.Errorf("--max-parallel %d must be 0 or more", f.MaxParallel)
 	}
-	return nil
+	return f.health.complete(f.Watch)
 }
 
 // First calls use with the values to start with. They come from the store, or from the cache if

@@ -15,6 +15,7 @@ import (
 func (f *ConsumerFlags) NewReporter(a *cli.App, c *cli.Caller, program string) *client.Reporter {
 	f.reporter = c.NewReporter(client.ReporterOptions{
 		Prefixes: f.Prefix, Stages: true, Name: cmp.Or(f.name, program+" "+cli.DefaultHolder(a)),
+		Health: f.health.check, HealthyWithin: f.health.within,
 		OnError: func(err error) {
 			cli.Notef(a, "fencekv: rollouts don't see this instance, so they won't notice if it refuses a change or crashes. "+
 				"The cluster refuses its status report under %s%s: %v\n", wire.RolloutPrefix, f.Prefix.Top(), err)

@@ -184,6 +184,13 @@ func (o *Output) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// IsEmpty reports whether nothing was written.
+func (o *Output) IsEmpty() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.text) == 0
+}
+
 // Text returns the output without the secrets of m.
 func (o *Output) Text(m *Mask) string {
 	o.mu.Lock()
