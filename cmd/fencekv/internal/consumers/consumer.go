@@ -17,6 +17,11 @@ type consumer struct {
 	order  *follow.Order
 	settle *follow.Settling
 	turns  *turns
+
+	emptyLayers <-chan *follow.EmptyLayer
+	// empty is set while the newest keys have an empty layer. The target doesn't learn them, and must report
+	// nothing but their refusal.
+	empty *follow.EmptyLayer
 }
 
 // target is what a consumer keeps up to date: the command of exec, or the files of render.
@@ -51,7 +56,7 @@ type step struct {
 // as parallel at a time. At the end, cancel ctx and call turns.close.
 func newConsumer(ctx context.Context, a *cli.App, c *cli.Caller, f *follow.ConsumerFlags, first *client.Tree, service string, parallel int) *consumer {
 	return &consumer{
-		trees: f.Follow(ctx, a, c, first), order: f.NewTreeOrder(first),
+		trees: f.Follow(ctx, a, c, first), emptyLayers: f.EmptyLayers, order: f.NewTreeOrder(first),
 		settle: follow.NewSettling(f.Quiescence), turns: newTurns(a, c, f, service, parallel),
 	}
 }
@@ -94,6 +99,11 @@ func (c *consumer) wait(t target, yields bool) bool {
 				irrelevant = !c.passOn(tree, t)
 			}
 		}),
+		on(c.emptyLayers, func(e *follow.EmptyLayer) {
+			if irrelevant = !c.order.AcceptEmpty(e.Tree); !irrelevant {
+				c.empty = e
+			}
+		}),
 		on(c.settle.Timer.C, func(time.Time) { c.settle.Done() }),
 		on(c.turns.noted, func(struct{}) {
 			c.turns.noted, irrelevant = nil, true
@@ -104,6 +114,9 @@ func (c *consumer) wait(t target, yields bool) bool {
 		on(c.turns.granted, func(next *turn) {
 			c.turns.lease, c.turns.note = next.lease, next.refused
 			next.tree = c.order.AcceptRead(next.tree)
+			if next.tree != nil {
+				c.empty = nil
+			}
 			t.beginTurn(next)
 		}),
 	)
@@ -118,9 +131,19 @@ func (c *consumer) passOn(tree *client.Tree, t target) bool {
 	replaced := c.order.IsReplaced(tree)
 	newest := c.order.AcceptFollowed(tree)
 	if newest != nil {
+		c.empty = nil
 		t.learn(newest, replaced)
 	}
 	return newest != nil
+}
+
+// orEmpty returns the keys about which a target says that it tries t. While a layer is empty, those are the refused
+// ones, so that the refusal stays.
+func (c *consumer) orEmpty(t *client.Tree) *client.Tree {
+	if c.empty != nil {
+		return c.empty.Tree
+	}
+	return t
 }
 
 // event is one case of a select statement, which Go can't put together from parts.

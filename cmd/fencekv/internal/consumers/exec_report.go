@@ -25,6 +25,8 @@ var errRefusedElsewhere = errors.New("another instance did not work with these v
 // refusal returns why the command doesn't get the newest keys, or nil if it has them or will try them.
 func (r *rollout) refusal() error {
 	switch {
+	case r.empty != nil:
+		return r.empty.Err
 	case r.problem != "":
 		return errors.New(r.problem)
 	case r.newest.id == r.refused && !r.newest.same(r.running):
@@ -36,7 +38,7 @@ func (r *rollout) refusal() error {
 // report tells the store how the command is doing. The reporter ignores what is not new.
 func (r *rollout) report() {
 	if err := r.refusal(); err != nil {
-		r.reporter.Refused(r.seen, err)
+		r.reporter.Refused(r.orEmpty(r.seen), err)
 		return
 	}
 	if r.newest.same(r.running) {
@@ -61,7 +63,7 @@ func (r *rollout) reportEnd(code int, err error) {
 	case r.life.state != serving:
 		r.reporter.Stopping()
 	case refusal != nil:
-		r.reporter.Refused(r.seen, refusal)
+		r.reporter.Refused(r.orEmpty(r.seen), refusal)
 	case err != nil:
 		r.reporter.Refused(r.tried, err)
 	case code != 0:
@@ -74,5 +76,5 @@ func (r *rollout) reportEnd(code int, err error) {
 // reportTrial reports that the command is about to get the newest values.
 func (r *rollout) reportTrial() {
 	r.tried = r.seen
-	r.reporter.Trying(r.tried)
+	r.reporter.Trying(r.orEmpty(r.tried))
 }

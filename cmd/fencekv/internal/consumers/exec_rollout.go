@@ -307,7 +307,7 @@ func (r *rollout) revert(_ context.Context, reason error) error {
 	cli.Notef(r.app, "fencekv: the command does not work with the values of revision %d, and gets those of revision %d again: %v\n"+
 		"Correct the values. To try the same ones again, write one of them again.\n",
 		r.running.tree.Revision, r.worked.tree.Revision, reason)
-	if r.newest.id == r.refused {
+	if r.newest.id == r.refused && r.empty == nil {
 		r.reporter.Refused(r.seen, r.reason) // now, because the command may take long to stop
 	}
 	return r.restart(r.worked)

@@ -85,6 +85,9 @@ func (w *watchedFiles) newestID() string {
 func (w *watchedFiles) yields() bool { return len(w.newest.Held) > 0 && w.failed == w.newestID() }
 
 func (w *watchedFiles) prepare(ctx context.Context) step {
+	if w.empty != nil {
+		w.reporter.Refused(w.empty.Tree, w.empty.Err)
+	}
 	if w.applied || w.settle.Pending() {
 		return step{yields: w.yields()}
 	}
@@ -92,7 +95,7 @@ func (w *watchedFiles) prepare(ctx context.Context) step {
 		w.changes, w.refused = w.compare(ctx, w.newest)
 	}
 	if w.needsTurn() && !w.turns.mine() && !w.updated {
-		w.reporter.Healthy(&client.Tree{}) // it runs with files of an unknown revision, and must be waited for
+		w.reportHealthy(&client.Tree{}) // it runs with files of an unknown revision, and must be waited for
 	}
 	if w.needsTurn() && w.yields() {
 		return step{yields: true}
@@ -108,7 +111,7 @@ func (w *watchedFiles) needsTurn() bool {
 func (w *watchedFiles) apply(ctx context.Context) error {
 	w.applied, w.updated = true, true
 	if w.refused == nil && (len(w.changes) > 0 || len(w.reloadsDue()) > 0) {
-		w.reporter.Trying(w.newest)
+		w.reporter.Trying(w.orEmpty(w.newest))
 	}
 	w.turn = nil
 	if w.turns.lease != nil && (w.needsTurn() || w.turns.mine()) {
@@ -127,7 +130,7 @@ func (w *watchedFiles) apply(ctx context.Context) error {
 	w.turns.giveBack()
 	if w.refused == nil {
 		w.cfg.Keep(w.app, w.newest)
-		w.reporter.Healthy(w.newest)
+		w.reportHealthy(w.newest)
 	}
 	return w.refused
 }
@@ -137,7 +140,9 @@ func (w *watchedFiles) apply(ctx context.Context) error {
 func (w *watchedFiles) revert(ctx context.Context, reason error) error {
 	if ctx.Err() == nil {
 		cli.Notef(w.app, "fencekv: %v\n", reason)
-		w.reportRefusal(ctx, reason)
+		if w.empty == nil {
+			w.reportRefusal(ctx, reason)
+		}
 		w.settle.Again()
 	}
 	return nil
@@ -155,6 +160,12 @@ func (w *watchedFiles) reread(os.Signal) {
 		return
 	}
 	cli.Notef(w.app, "fencekv: SIGHUP: read the templates again\n")
+}
+
+func (w *watchedFiles) reportHealthy(t *client.Tree) {
+	if w.empty == nil {
+		w.reporter.Healthy(t)
+	}
 }
 
 // reportRefusal tells the store why the newest values are not in use.

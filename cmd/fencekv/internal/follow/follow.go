@@ -35,6 +35,15 @@ type ConsumerFlags struct {
 	health      healthFlags
 
 	reporter *client.Reporter // from NewReporter; nil if the consumer doesn't report
+
+	// EmptyLayers, unless it is nil, gets the versions that Follow leaves out because a prefix has no keys.
+	EmptyLayers chan *EmptyLayer
+}
+
+// EmptyLayer is a version of the keys that a consumer must refuse, because a prefix has none.
+type EmptyLayer struct {
+	Tree *client.Tree
+	Err  error
 }
 
 func (f *ConsumerFlags) Define(cmd *cobra.Command) {
@@ -69,6 +78,7 @@ func (f *ConsumerFlags) Complete() (err error) {
 	if f.MaxParallel < 0 {
 		return fmt.Errorf("--max-parallel %d must be 0 or more", f.MaxParallel)
 	}
+	f.EmptyLayers = make(chan *EmptyLayer)
 	return f.health.complete(f.Watch)
 }
 
@@ -184,6 +194,12 @@ func (f *ConsumerFlags) Follow(ctx context.Context, a *cli.App, c *cli.Caller, s
 			}
 			if replaced || err == nil {
 				start = nil // from here on, Follow notices another store
+			}
+			if _, empty := errors.AsType[*client.NoKeysError](err); empty && f.EmptyLayers != nil {
+				select {
+				case f.EmptyLayers <- &EmptyLayer{t, err}:
+				case <-ctx.Done():
+				}
 			}
 			if err != nil {
 				continue

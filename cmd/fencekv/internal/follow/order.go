@@ -15,6 +15,7 @@ type Order struct {
 	flags    *ConsumerFlags
 	followed *client.Tree // the latest from Follow, or the one that the consumer started with
 	read     *client.Tree // from the start of a turn, while that is newer; otherwise nil
+	empty    *client.Tree // the latest from Follow, if a prefix has no keys in it; otherwise nil
 }
 
 func (f *ConsumerFlags) NewTreeOrder(start *client.Tree) *Order {
@@ -27,7 +28,7 @@ func (o *Order) IsReplaced(t *client.Tree) bool { return fromAnotherStore(t, o.f
 // AcceptFollowed takes the next tree from Follow. It returns the newest keys, or nil if t adds nothing.
 func (o *Order) AcceptFollowed(t *client.Tree) *client.Tree {
 	earlier := o.followed
-	o.followed = t
+	o.followed, o.empty = t, nil
 	if o.read == nil || fromAnotherStore(t, earlier) || t.Revision >= o.read.Revision {
 		o.read = nil
 		return t
@@ -39,13 +40,26 @@ func (o *Order) AcceptFollowed(t *client.Tree) *client.Tree {
 	return next
 }
 
+// AcceptEmpty takes the tree of an EmptyLayer, and reports whether it is the newest.
+func (o *Order) AcceptEmpty(t *client.Tree) bool {
+	isOvertaken := o.read != nil && t.Revision < o.read.Revision && !fromAnotherStore(t, o.followed)
+	if isOvertaken {
+		return false
+	}
+	o.empty = t
+	return true
+}
+
 // AcceptRead takes the tree from the start of a turn. It returns the newest keys, or nil if t is not to
 // be used.
 func (o *Order) AcceptRead(t *client.Tree) *client.Tree {
 	if fromAnotherStore(t, o.followed) || o.read != nil && t.Revision < o.read.Revision || o.flags.checkKeys(t, nil) != nil {
 		return nil
 	}
-	o.read = t
+	if o.empty != nil && (t.Revision <= o.empty.Revision || fromAnotherStore(t, o.empty)) {
+		return nil
+	}
+	o.read, o.empty = t, nil
 	return withLeased(t, o.followed)
 }
 
