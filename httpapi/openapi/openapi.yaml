@@ -3921,6 +3921,7 @@ components:
           description: The oldest ten.
         consumers: {type: integer, format: int64, description: How many fail for this cause.}
         crashed: {type: integer, format: int64, description: How many of those have crashed. They may have been restarted.}
+        sick: {type: integer, format: int64, description: How many of the consumers fail their health check.}
         first: {$ref: '#/components/schemas/Consumer'}
         undo: {type: array, items: {$ref: '#/components/schemas/Undo'}, description: All are needed.}
         rollout: {$ref: '#/components/schemas/RolloutRef'}
@@ -4004,6 +4005,38 @@ components:
         untested: {type: boolean, description: All that could try the change fail for other reasons.}
         untried: {$ref: '#/components/schemas/UntriedKeys'}
         trials: {$ref: '#/components/schemas/Trials'}
+        audience: {$ref: '#/components/schemas/Audience'}
+
+    Audience:
+      type: object
+      description: >-
+        The consumers to which the change of an unfinished rollout makes a difference, as far as that
+        is known. It also covers the last stage, and a rollout without stages.
+      required: [admitted, healthy]
+      properties:
+        admitted: {type: integer, format: int64, description: Without those that fail for other reasons.}
+        healthy: {type: integer, format: int64, description: Of those.}
+        names: {type: array, items: {type: string}, description: "Of the 10 youngest that are admitted, sorted."}
+        checks: {type: array, items: {$ref: '#/components/schemas/ServiceChecks'}, description: For each service.}
+        stops: {type: array, items: {$ref: '#/components/schemas/Stops'}, description: "At most 10, the most frequent first."}
+        moreStops: {type: integer, format: int64, description: How many consumers are beyond those.}
+
+    ServiceChecks:
+      type: object
+      description: The consumers of one service with and without a health check, also those that are held back.
+      required: [checked, unchecked]
+      properties:
+        checked: {type: integer, format: int64}
+        unchecked: {type: integer, format: int64}
+        uncheckedFor: {type: string, description: The name of one without a check.}
+
+    Stops:
+      type: object
+      description: How often a consumer has stopped in good order while it had the change.
+      required: [name, times]
+      properties:
+        name: {type: string, description: Of the last process that has stopped.}
+        times: {type: integer, format: int64}
 
     UntriedKeys:
       type: object
@@ -4039,6 +4072,7 @@ components:
         service: {type: string, description: An opaque ID.}
         reports: {type: array, items: {type: integer, format: int64}, description: "For each process, the revision at which its report was created."}
         stopped: {type: string, description: The name of the first consumer that the change may have made stop.}
+        processes: {type: integer, format: int64, description: "How many have had the change, also those that have ended."}
 
     StageServices:
       type: object

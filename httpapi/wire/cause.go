@@ -10,6 +10,7 @@ type Cause struct {
 
 	Consumers int64    `json:"consumers"`         // how many fail for this cause
 	Crashed   int64    `json:"crashed,omitempty"` // of those; they may have been restarted
+	Sick      int64    `json:"sick,omitempty"`    // of the consumers: they fail their health check
 	Partial   bool     `json:"partial,omitempty"` // more fail, whose prefixes the caller may not read
 	First     Consumer `json:"first"`
 

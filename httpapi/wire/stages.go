@@ -60,6 +60,34 @@ type StageProgress struct {
 
 	Untried *UntriedKeys `json:"untried,omitempty"` // nil if there are none, or consumers are still held back
 	Trials  *Trials      `json:"trials,omitempty"`  // nil below cluster level 6
+
+	Audience *Audience `json:"audience,omitempty"` // nil without an unfinished rollout, or from a node before 0.9.0
+}
+
+// Audience describes the consumers to which the change of an unfinished rollout makes a difference, as far as that
+// is known. Unlike the counts of StageProgress, it also covers the last stage, and a rollout without stages.
+type Audience struct {
+	Admitted int64    `json:"admitted"`        // without those that fail for other reasons
+	Healthy  int64    `json:"healthy"`         // of those
+	Names    []string `json:"names,omitempty"` // of the 10 youngest that are admitted, sorted
+
+	Checks []ServiceChecks `json:"checks,omitempty"` // for each service
+
+	Stops     []Stops `json:"stops,omitempty"`     // the most frequent first; at most 10
+	MoreStops int64   `json:"moreStops,omitempty"` // how many consumers are beyond that
+}
+
+// ServiceChecks counts the consumers of one service with and without a health check, also those that are held back.
+type ServiceChecks struct {
+	Checked      int64  `json:"checked"`
+	Unchecked    int64  `json:"unchecked"`
+	UncheckedFor string `json:"uncheckedFor,omitempty"` // name of one of those
+}
+
+// Stops says how often a consumer has stopped in good order while it had the change.
+type Stops struct {
+	Name  string `json:"name"` // of the last process that has stopped
+	Times int64  `json:"times"`
 }
 
 // UntriedKeys are the keys of a change that no healthy consumer has tried.
@@ -92,6 +120,9 @@ type Survivors struct {
 	Service string   `json:"service"`           // an opaque ID
 	Reports []uint64 `json:"reports,omitempty"` // for each process, the revision at which its report was created
 	Stopped string   `json:"stopped,omitempty"` // name of the first consumer that the change may have made stop
+
+	// Processes counts all that have had the change, also those that have ended. It is 0 from a node before 0.9.0.
+	Processes int64 `json:"processes,omitempty"`
 }
 
 // StageServices replaces StageProgress.Through if a size is StageEach.

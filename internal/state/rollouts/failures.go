@@ -110,7 +110,11 @@ func (f *Fleet) follows(x *failure, p *process) bool {
 	for before != x.last && before.end == running { // its report has not expired yet
 		before = before.previous
 	}
-	return before == x.last && before.end != stopped && p.startMs-x.last.latestEndMs(f.nowMs) <= maxCrashInterval.Milliseconds()
+	staysSick := before.Sick && p.Sick && p.Running == 0 // an orderly restart has cured nothing
+	if before.end == stopped && !staysSick {
+		return false
+	}
+	return before == x.last && p.startMs-x.last.latestEndMs(f.nowMs) <= maxCrashInterval.Milliseconds()
 }
 
 // killsBefore returns failure.kills for the failure that begins with a process after x, which may be nil.

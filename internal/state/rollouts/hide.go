@@ -62,7 +62,7 @@ func (mayRead viewer) hideInCauses(causes []*cause) (shown []wire.Cause) {
 		if len(suspects) < len(c.suspects) {
 			w = wire.Cause{
 				Prefix: c.rows[0].scope.prefix, Suspects: firstOf(changesOf(suspects, false), maxSuspects),
-				Consumers: w.Consumers, Crashed: w.Crashed, First: w.First, NoUndo: whyHidden,
+				Consumers: w.Consumers, Crashed: w.Crashed, Sick: w.Sick, First: w.First, NoUndo: whyHidden,
 			}
 		}
 		w.Partial = w.Consumers < int64(len(c.rows)+len(c.others))
@@ -75,5 +75,8 @@ func countFailure(c *wire.Cause, x *failure) {
 	c.Consumers++
 	if x.crashes > 0 {
 		c.Crashed++
+	}
+	if x.last.Sick {
+		c.Sick++
 	}
 }

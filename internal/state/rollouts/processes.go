@@ -135,6 +135,9 @@ func (p *process) hasTried(change uint64) bool {
 	return p.Tried == nil || newVersion(p.Tried.Revision, p.Tried.Held).has(change)
 }
 
+// hasStoppedWell reports whether it has stopped in good order, and was not sick then.
+func (p *process) hasStoppedWell() bool { return p.end == stopped && !p.Sick }
+
 // hasEndedSince reports whether the store has noticed its end at a revision or later.
 func (p *process) hasEndedSince(revision uint64) bool {
 	return p.end != running && p.entry.Now.Revision >= revision

@@ -21,6 +21,7 @@ type cohort struct {
 	spent    int64      // that had the change, and have ended
 	queue    []*process // the oldest first
 	failing  bool       // one has tried the change, and fails for another reason
+	working  bool       // one is healthy with the change
 }
 
 // indexOf returns the place of p in the queue, or -1. p may be nil.
@@ -53,6 +54,7 @@ func (sc *scope) progress(all []judged) *wire.StageProgress {
 	if !sc.rollout.holdsBack() {
 		sc.addSurvivors(p, all)
 		sc.addUntried(p, all)
+		sc.addAudience(p, all)
 		if places := sc.findPlaces(p, all); len(places) > 0 {
 			sc.fillPlaces(p, places, admitAll(all))
 		}
@@ -65,6 +67,7 @@ func (sc *scope) progress(all []judged) *wire.StageProgress {
 	}
 	consumers := consumersOf(sc.s, sc.rollout.Revision, changes, all)
 	sc.addSurvivors(p, consumers)
+	sc.addAudience(p, consumers)
 	places := sc.findPlaces(p, consumers)
 	cohorts := sc.countStage(p, consumers, places)
 	if p.Failure != "" {
@@ -79,6 +82,13 @@ func (sc *scope) progress(all []judged) *wire.StageProgress {
 
 // fillStage adds to p who must be admitted next. Successors go first.
 func (sc *scope) fillStage(p *wire.StageProgress, places []place, cohorts []*cohort) {
+	switch findOutage(cohorts) {
+	case outageUndecided:
+		return
+	case outageRemains:
+		p.Untested = true
+		return
+	}
 	if sc.rollout.Policy().HasSuccessors() {
 		if p.Untested {
 			return
@@ -118,10 +128,10 @@ func (sc *scope) countStage(p *wire.StageProgress, consumers []judged, places []
 					c.queue = append(c.queue, process)
 				}
 			case hasLeftPlace[process]:
-			case process.end == stopped && hasChange && process.hasTried(change) && !sc.isExempt(j.service):
+			case process.hasStoppedWell() && hasChange && process.hasTried(change) && !sc.isExempt(j.service):
 				c.spent++
 			case process.end != running: // if the change is to blame, the rollout fails anyway
-				c.failing = c.failing || hasChange && process.end.isCrash()
+				c.failing = c.failing || hasChange && (process.end.isCrash() || process.Sick)
 				if process.hasEndedSince(st.Chosen + 1) {
 					freed++
 				}
@@ -132,6 +142,7 @@ func (sc *scope) countStage(p *wire.StageProgress, consumers []judged, places []
 				p.Unaffected++
 			case isNewest && j.state == wire.ConsumerHealthy:
 				p.Healthy++
+				c.working = true
 				fallthrough
 			default:
 				p.Admitted++

@@ -43,6 +43,10 @@ type Record struct {
 	RepeatTrial bool `json:"repeatTrial,omitempty"`
 	AllowsStops bool `json:"allowsStops,omitempty"`
 
+	// Passed has the services in which a process has outlasted a bake, by serviceID, each with the
+	// wire.Survivors.Processes of that time. Nodes before 0.9.0 ignore it.
+	Passed map[string]int64 `json:"passed,omitempty"`
+
 	Stages *Stages `json:"stages,omitempty"` // nil if all consumers get the change at once
 }
 
@@ -205,6 +209,9 @@ func decodeRecord(v *fsm.Value) *Record {
 // sizeWithoutTexts returns about how much memory r takes, which may be nil.
 func (r *Record) sizeWithoutTexts() int {
 	words := 40
+	if r != nil {
+		words += 5 * len(r.Passed)
+	}
 	if r != nil && r.Stages != nil {
 		st := r.Stages
 		words += 2*(cap(st.Sizes)+cap(st.Deleted)) + 5*(len(st.Services)+len(st.Successors))

@@ -18,6 +18,7 @@ type report struct {
 
 func newReport(r wire.ConsumerReport) *report {
 	r.Name, r.Reason = oneLine(r.Name, maxName), oneLine(r.Reason, maxReason)
+	r.Sick = r.Sick && r.State == wire.ConsumerRefused
 	return &report{r, strings.Join(r.Prefixes, wire.LayerSeparator)}
 }
 

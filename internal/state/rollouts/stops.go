@@ -15,6 +15,19 @@ import (
 //     candidates, and the pipeline times them.
 //  3. After its first successor, a place goes only to processes that have started since the change, and only
 //     if the service has no other canary.
+//  4. A service that has passed a bake may end altogether, as a job does, unless a further process has had the change.
+
+// NotePassed notes that a process of a service has outlasted the bake, and reports whether that is news.
+func (r *Record) NotePassed(s wire.Survivors) bool {
+	if r.Passed[s.Service] == s.Processes {
+		return false
+	}
+	if r.Passed == nil {
+		r.Passed = map[string]int64{}
+	}
+	r.Passed[s.Service] = s.Processes
+	return true
+}
 
 // isExempt reports whether the stops of a service mean nothing to the rollout.
 func (sc *scope) isExempt(s *service) bool {
@@ -24,6 +37,7 @@ func (sc *scope) isExempt(s *service) bool {
 // serviceStops says what the orderly stops of one service mean.
 type serviceStops struct {
 	first         *process // that has stopped on trial; may be nil
+	processes     int64    // that have had the change
 	needsSurvivor bool
 }
 
@@ -37,12 +51,24 @@ func (sc *scope) stopsOf(s *service) *serviceStops {
 		ends = append(ends, sc.endsOnTrial(i, sc.shared(s.layers))...)
 	}
 	found := &serviceStops{needsSurvivor: true}
+	for _, p := range all {
+		isDuring := p.end == running || p.hasEndedSince(sc.rollout.Revision)
+		if isDuring && sc.wasOnTrial(p, sc.shared(s.layers)) {
+			found.processes++
+		}
+	}
 	if stops := slices.DeleteFunc(ends, func(p *process) bool { return p.end != stopped }); len(stops) > 0 {
 		found.first = slices.MinFunc(stops, byEnd)
-		found.needsSurvivor = sc.needsSurvivor(all, found.first)
+		found.needsSurvivor = !sc.hasFinished(s, found.processes) && sc.needsSurvivor(all, found.first)
 	}
 	sc.stops[s] = found
 	return found
+}
+
+// hasFinished reports whether a service has passed a bake with all its processes, and none of it runs any more.
+func (sc *scope) hasFinished(s *service, processes int64) bool {
+	runs := func(i *instance) bool { return i.newest().end == running }
+	return processes <= sc.rollout.Passed[serviceID(s.name)] && !slices.ContainsFunc(s.instances, runs)
 }
 
 // needsSurvivor decides for the processes of a service, given the first that has stopped on trial.
@@ -115,7 +141,7 @@ func (sc *scope) addSurvivors(p *wire.StageProgress, all []judged) {
 		if sc.isExempt(s) {
 			continue
 		}
-		survivors := wire.Survivors{Service: serviceID(s.name), Reports: reports[s]}
+		survivors := wire.Survivors{Service: serviceID(s.name), Reports: reports[s], Processes: sc.stopsOf(s).processes}
 		if first := sc.stopsOf(s).first; first != nil && !sc.staysBroken(s) {
 			survivors.Stopped = cmp.Or(first.Name, "a consumer")
 		}

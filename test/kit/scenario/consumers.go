@@ -115,6 +115,10 @@ func (w *world) reportState(s *step) {
 
 func (p *process) advance(state string, revision uint64, held []uint64) {
 	r := &p.last
+	r.Sick = state == "sick"
+	if r.Sick {
+		state, r.HasCheck = wire.ConsumerRefused, true
+	}
 	r.State, r.Revision, r.Held, r.Reason = state, revision, held, ""
 	if r.Stages && state != wire.ConsumerHealthy {
 		r.Tried = &wire.Tried{Revision: revision, Held: slices.Clone(held)}

@@ -19,6 +19,7 @@
 //	trying NAME ... {JSON}         a report about the keys that stages admit the process to, or --with=CHANGE.
 //	healthy NAME ... {JSON}        The first one starts a process. web1/a and web1/b both call themselves web1.
 //	refused NAME ... {JSON}        With new keys, "trying" is reported first, except with --untried
+//	sick NAME ... {JSON}           a refusal because of the health check
 //	report NAME JSON               exactly this report. Flag: --id=ID, which ends its key
 //	renew NAME ...                 renews the report early
 //	stop NAME ...                  ends in good order
@@ -30,6 +31,7 @@
 //
 //	rollout PREFIX KEY=VALUE ...   a pipeline writes a change. Flag: --stages=each,50%. JSON overrides the record
 //	admit PREFIX                   it admits the consumers that the open stage lacks
+//	baked PREFIX                   it notes that each service with a healthy canary has outlasted the bake
 //	next PREFIX                    it opens the next stage, and admits those
 //	record PREFIX JSON             it changes its record, and writes any KEY=VALUE with that
 //	finish PREFIX, undo PREFIX     it ends the rollout
@@ -139,10 +141,10 @@ var verbs = map[string]func(*world, *step){
 	"level": (*world).setLevel, "wait": (*world).wait, "pace": (*world).setPace,
 	"put": (*world).put, "history": (*world).setHistory, "retain": (*world).retain, "backup": (*world).backUp, "restore": (*world).restore,
 	"service": (*world).declareService, "trying": (*world).reportState, "healthy": (*world).reportState, "refused": (*world).reportState,
-	"report": (*world).reportExactly,
-	"stop":   (*world).end, "exit": (*world).end, "crash": (*world).end, "fail": (*world).end, "kill": (*world).end,
+	"report": (*world).reportExactly, "sick": (*world).reportState,
+	"stop": (*world).end, "exit": (*world).end, "crash": (*world).end, "fail": (*world).end, "kill": (*world).end,
 	"rollout": (*world).beginRollout, "admit": (*world).admit, "next": (*world).openNextStage, "record": (*world).changeRecord,
-	"finish": (*world).finish, "undo": (*world).undo, "abandon": (*world).abandon,
+	"baked": (*world).noteBake, "finish": (*world).finish, "undo": (*world).undo, "abandon": (*world).abandon,
 	"status": (*world).printStatus, "stages": (*world).printStages, "trees": (*world).printTrees, "keys": (*world).printKeys,
 	"standing": (*world).printStanding, "mute": (*world).mute, "renew": (*world).renew,
 }

@@ -1,0 +1,54 @@
+package rollouts
+
+import (
+	"slices"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// A canary that was sick before the change, and stays sick, says nothing about it. If only that machine is broken,
+// another one must become the canary. In an outage, that would give the change to one instance after another.
+
+// outageFacts is what is known about one service in the open stage.
+type outageFacts struct {
+	canaryFails  bool // one has the change, and fails for another reason
+	canaryTries  bool // an admitted one has no result yet
+	canaryWorks  bool // one is healthy with the change
+	heldBackSick bool // one that is held back fails its health check
+	heldBackWork bool // one that is held back is healthy
+}
+
+// outageCase says whether an outage holds the stages up. A later case outweighs an earlier one.
+type outageCase int
+
+const (
+	noOutage        outageCase = iota // or the change ends it
+	outageUndecided                   // nobody is admitted until the other canaries have their results
+	outageRemains                     // the change is untested
+)
+
+func judgeOutage(f outageFacts) outageCase {
+	switch {
+	case !f.canaryFails || f.canaryWorks:
+		return noOutage
+	case !f.heldBackSick || f.heldBackWork: // one that is still starting proves neither
+		return noOutage
+	case f.canaryTries:
+		return outageUndecided
+	}
+	return outageRemains
+}
+
+// findOutage returns the worst case of all services.
+func findOutage(cohorts []*cohort) (worst outageCase) {
+	for _, c := range cohorts {
+		worst = max(worst, judgeOutage(outageFacts{
+			canaryFails:  c.failing,
+			canaryTries:  len(c.admitted) > 0,
+			canaryWorks:  c.working,
+			heldBackSick: slices.ContainsFunc(c.queue, func(p *process) bool { return p.Sick }),
+			heldBackWork: slices.ContainsFunc(c.queue, func(p *process) bool { return p.State == wire.ConsumerHealthy }),
+		}))
+	}
+	return worst
+}
