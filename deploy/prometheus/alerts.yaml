@@ -269,7 +269,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "In cluster {{ $labels.cluster }}, a consumer has refused the last change of {{ $labels.prefix }}."
+          summary: "In cluster {{ $labels.cluster }}, a consumer of {{ $labels.prefix }} refuses its keys, crashes or fails its health check."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvChangeRefused.md
 
       - alert: FencekvConsumersBehind

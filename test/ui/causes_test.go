@@ -96,3 +96,20 @@ func TestCrashIsNoRefusal(t *testing.T) {
 	n.Release(t, reports[1].Resource, nil, reports[1].LeaseID)
 	p.see("2 consumers have crashed after a change of shop/", "Crashed")
 }
+
+// If this fails, an outage looks like a refusal of values.
+func TestSicknessIsNoRefusal(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t, 1).Nodes[0]
+	awaitLevel2(t, n)
+	revision := commit(t, n.Client, "shop/", "First values", map[string]string{"timeout": "10s"})
+	for _, name := range []string{"web-1", "web-2"} {
+		register(t, n.Client, "rollouts/shop/@consumers/"+name, fmt.Sprintf(
+			`{"name":%q,"prefixes":["shop/"],"state":"refused","revision":%d,"running":%[2]d,"sick":true}`, name, revision))
+	}
+	p := open(t, n.URL+"/ui/")
+	p.hurry()
+	p.see("2 consumers of shop/ fail their health checks", "Unhealthy")
+	p.visit("#/keys?key=shop/")
+	p.see("web-1", "fails its health check")
+}

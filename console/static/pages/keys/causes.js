@@ -20,6 +20,10 @@ export function causeTitle(cause) {
   const one = consumers === 1;
   const who = one ? first.name : (partial ? "At least " : "") + plural(consumers, "consumer");
   const haveCrashed = crashed === 1 ? "has crashed" : "have crashed";
+  if (isSickness(cause)) {
+    const fail = one ? "fails its health check" : "fail their health checks";
+    return found ? `${who} ${fail} after a change of ${prefix}` : `${who} of ${prefix} ${fail}`;
+  }
   if (!found) {
     const fail = one ? "fails" : "fail";
     const verb = crashed === consumers ? haveCrashed : fail;
@@ -32,6 +36,15 @@ export function causeTitle(cause) {
   }
   if (first.crashes > 1) return `${who} ${one ? "keeps" : "keep"} crashing since ${change}`;
   return `${who} ${haveCrashed} after ${change}`;
+}
+
+/**
+ * Says whether all consumers of a cause run, and fail their health checks.
+ * @param {{sick?: number, consumers: number, crashed?: number, first: {crashes?: number}}} cause
+ * @returns {boolean}
+ */
+export function isSickness(cause) {
+  return cause.sick === cause.consumers && countCrashed(cause) === 0;
 }
 
 /**

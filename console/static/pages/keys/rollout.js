@@ -151,7 +151,8 @@ function ending(rollout) {
 }
 
 function consumerItem(consumer, newest) {
-  const { name, state, reason, at, lagging, held, crashes, restarted } = consumer;
+  const { name, state, sick, at, lagging, held, crashes, restarted } = consumer;
+  const reason = consumer.reason ?? (sick && "fails its health check");
   const remarks = [
     state === "waiting" && held && "Held back",
     lagging && "Lagging",

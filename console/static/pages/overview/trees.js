@@ -3,7 +3,9 @@
 import { h } from "../../lib/dom.js";
 import { plural } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
-import { causeDetails, causeTitle, countCrashed, undoButtons } from "../keys/causes.js";
+import {
+  causeDetails, causeTitle, countCrashed, isSickness, undoButtons,
+} from "../keys/causes.js";
 import { changeSummary, countsText, endButtons, whyStuck } from "../keys/rollout.js";
 
 const DROPPED = "A consumer that stops reporting has died, or can't use the cluster. " +
@@ -31,7 +33,7 @@ function causeFinding(context, cause, statusOf) {
   return {
     id: `cause ${prefix} ${suspects?.[0].revision ?? noUndo}`,
     tone: "danger",
-    label: countCrashed(cause) > 0 ? "Crashed" : "Refused",
+    label: causeLabel(cause),
     title: causeTitle(cause),
     link: href("keys", { key: prefix }),
     details: [
@@ -43,6 +45,15 @@ function causeFinding(context, cause, statusOf) {
       ? endButtons(context, { ...statusOf(rollout.prefix), blamed: true }, context.refresh)
       : undoButtons(context, cause, context.refresh),
   };
+}
+
+/**
+ * @param {Parameters<typeof isSickness>[0]} cause
+ * @returns {string}
+ */
+function causeLabel(cause) {
+  if (isSickness(cause)) return "Unhealthy";
+  return countCrashed(cause) > 0 ? "Crashed" : "Refused";
 }
 
 // Returns undefined if all is well.
