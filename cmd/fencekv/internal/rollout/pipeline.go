@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
@@ -87,7 +86,8 @@ type pipeline struct {
 
 	seen map[life]wire.Consumer // during stages, or if trials are repeated
 
-	unseen unseenWarnings
+	unseen       unseenWarnings
+	toldOfChecks bool // the user knows which services have health checks
 
 	warned   bool   // of services without a canary
 	canaries int    // counts the admissions of consumers for whom no other one can speak
@@ -96,6 +96,7 @@ type pipeline struct {
 	stage   *stageClock         // of the open stage; nil except in a rollouts.SurvivorTrial
 	passed  *wire.RolloutStatus // with which the last stage of this run has passed; may be nil
 	unbaked bool                // consumers were admitted since the last bake began
+	unsaved bool                // the store may lack some of record.Passed
 	latest  *wire.RolloutStatus // the last one that prepare or await has read
 }
 
@@ -174,8 +175,8 @@ func (p *pipeline) write(ctx context.Context, ops []client.Op, options ...client
 
 // finish records that the rollout has succeeded.
 func (p *pipeline) finish(ctx context.Context, s *wire.RolloutStatus) error {
-	untried := p.findUntried(ctx)
-	p.record.Phase = wire.PhaseDone
+	details := p.readDetails(ctx)
+	p.record.Phase, p.record.Passed = wire.PhaseDone, nil
 	if _, err := p.writeRecord(ctx); errors.Is(err, errEnded) {
 		return err
 	} else if err != nil {
@@ -198,19 +199,10 @@ func (p *pipeline) finish(ctx context.Context, s *wire.RolloutStatus) error {
 			term.CountOf(int(s.Counts.Unrelated), "consumer"), namesOf(s, wire.ConsumerRefused, wire.ConsumerLost), trees.StatusCommand(p.prefix))
 	}
 	p.warnOfUnseen(s)
-	if untried != "" {
-		cli.Notef(p.app, "warning: no consumer has tried %s\n", untried)
+	p.noteStops(details.Audience)
+	if u := details.Untried; u != nil {
+		cli.Notef(p.app, "warning: no consumer has tried %s\n", listNames(u.Keys, int64(len(u.Keys))+u.More))
 	}
 	fmt.Fprintf(p.app.Stderr, "rolled out: %s\n", trees.DescribeCounts(s.Counts))
 	return nil
-}
-
-// findUntried names the keys of the change that no healthy consumer has tried, if the cluster can say that.
-func (p *pipeline) findUntried(ctx context.Context) string {
-	s, err := trees.ReadRollout(ctx, p.client, p.prefix, 1, withStages)
-	if err != nil || s.Stages == nil || s.Stages.Untried == nil { // only a warning depends on it
-		return ""
-	}
-	more := s.Stages.Untried.More
-	return term.Printable(strings.Join(s.Stages.Untried.Keys, ", ")) + term.Mark(more > 0, fmt.Sprintf(" and %d more", more))
 }

@@ -2,9 +2,7 @@ package rollout
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
@@ -77,11 +75,7 @@ func (p *pipeline) nameEnded(ctx context.Context) {
 
 // joinNames lists the first names, and counts the others.
 func joinNames(names []string) string {
-	list := strings.Join(names[:min(len(names), namedConsumers)], ", ")
-	if more := len(names) - namedConsumers; more > 0 {
-		list += fmt.Sprintf(" and %d more", more)
-	}
-	return list
+	return listNames(names[:min(len(names), namedConsumers)], int64(len(names)))
 }
 
 func hasEnded(c wire.Consumer) bool {

@@ -30,6 +30,7 @@ func (p *pipeline) continueStages(ctx context.Context) error {
 	}
 	if rollouts.IsUnderWay(dead.Phase) { // otherwise somebody has just ended it
 		p.record.Stages, p.record.Revision, p.record.Changes = dead.Stages, cmp.Or(dead.Revision, stored.Revision), dead.Changes
+		p.record.Passed = dead.Passed
 		if dead.Policy().HasSuccessors() { // they must stay admitted
 			p.record.SetPolicy(p.repeatingPolicy())
 		}
@@ -72,6 +73,9 @@ func (p *pipeline) watchStages(ctx context.Context) error {
 			return err
 		}
 		p.passed = s
+		for _, service := range survivorsOf(s) {
+			p.record.NotePassed(service)
+		}
 		p.record.OpenNextStage(s.Stages, s.StoreRevision)
 	}
 	if st == nil {
@@ -100,7 +104,7 @@ func (p *pipeline) fillStage(ctx context.Context, s *wire.RolloutStatus) (bool, 
 	}
 	n, st := s.Stages, p.record.Stages
 	if n.Untested {
-		return false, errUntested
+		return false, untestedIn(s)
 	}
 	if n.NoCanary > 0 && !p.warned && !slices.Contains(st.Sizes, wire.StageEach) {
 		p.warned = true

@@ -101,7 +101,7 @@ func hasReportedFailure(s *wire.RolloutStatus) bool {
 
 // noteSurvivors gives a status to the clock of the stage, if there is one. It returns false while a service has no
 // process that could outlast the bake.
-func (p *pipeline) noteSurvivors(s *wire.RolloutStatus) bool {
+func (p *pipeline) noteSurvivors(ctx context.Context, s *wire.RolloutStatus) bool {
 	c := p.stage
 	if c == nil {
 		return true
@@ -116,10 +116,31 @@ func (p *pipeline) noteSurvivors(s *wire.RolloutStatus) bool {
 		p.canaries++
 	}
 	c.noteProgress(s, p.canaries)
+	if p.savePassed(ctx) {
+		return false
+	}
 	if late := c.findStopped(); late != nil {
 		p.announceStops(late)
 	}
 	return c.hasCandidates()
+}
+
+// savePassed notes the services that have outlasted the bake. The nodes need that only once a service has no process
+// left, so only then it writes the record, and returns true.
+func (p *pipeline) savePassed(ctx context.Context) bool {
+	c := p.stage
+	for _, service := range c.listed {
+		hasPassed := len(service.Reports) > 0 && !c.outlasted[service.Service].IsZero()
+		if hasPassed && p.record.NotePassed(service) {
+			p.unsaved = true
+		}
+	}
+	if !p.unsaved || c.hasCandidates() {
+		return false
+	}
+	_, err := p.writeRecord(ctx) // the next poll finds a lost lock
+	p.unsaved = err != nil
+	return true
 }
 
 // announceStops says why a stage waits for a service. If a successor stops too, it advises long before the timeout.

@@ -54,8 +54,9 @@ func (p *pipeline) undo(ctx context.Context, failure error) error {
 		}
 	}
 	p.record.Phase, p.record.Failure = wire.PhaseRolledBack, fmt.Sprintf("%.*s", maxFailure, failure.Error())
+	p.record.Passed = nil // checkUndo has left no space for these, or for successors
 	if p.record.Stages != nil {
-		p.record.Stages.Successors = nil // checkUndo has left no space for them
+		p.record.Stages.Successors = nil
 	}
 	p.noteConsumers(ctx)
 	if err := p.writeBack(ctx, ops); err != nil {

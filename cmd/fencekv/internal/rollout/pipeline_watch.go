@@ -47,12 +47,15 @@ func (p *pipeline) watchUntil(ctx context.Context, task string, works func(*wire
 		defer func() { p.stage = nil }()
 	}
 	s, err := p.await(ctx, task, works)
+	if err == nil && p.bake == 0 {
+		p.describeAudience(ctx, s)
+	}
 	if p.bake == 0 && p.check == "" {
 		return s, err
 	}
 	if err == nil && p.bake > 0 && !p.needsBake(s) {
 		if s, err = p.checkOnce(ctx, works); err == nil && !p.needsBake(s) {
-			fmt.Fprintf(p.app.Stderr, "%s. This stage adds no instance, so it needs no bake\n", describeProgress(s))
+			fmt.Fprintf(p.app.Stderr, "%s. This stage adds no instance, so it needs no bake\n", p.describeForScreen(s))
 			return s, nil
 		}
 	}
@@ -80,15 +83,20 @@ func (p *pipeline) checkAndBake(ctx context.Context, s *wire.RolloutStatus, work
 	if p.bake > 0 {
 		p.record.Phase = wire.PhaseBaking
 		_, _ = p.writeRecord(ctx) // it is only shown, and the next poll finds a lost lock
-		fmt.Fprintf(p.app.Stderr, "%s, baking for %s\n", describeProgress(s), p.bake)
+		fmt.Fprintf(p.app.Stderr, "%s, baking for %s\n", p.describeForScreen(s), p.bake)
+		p.describeAudience(ctx, s)
 	}
 	end, nextCheck := time.Now().Add(p.bake), time.Now()
 	p.unbaked = false
 	p.stage.beginBake()
 	var shown atomic.Pointer[time.Time]
 	shown.Store(&end)
+	task := "baking"
+	if st := p.record.Stages; st != nil {
+		task = fmt.Sprintf("baking stage %d of %d", st.Number, len(st.Sizes)+1)
+	}
 	defer p.app.Progress.ShowFunc(func() string {
-		return fmt.Sprintf("baking: %s left", max(0, time.Until(*shown.Load())).Round(time.Second))
+		return fmt.Sprintf("%s: %s left", task, max(0, time.Until(*shown.Load())).Round(time.Second))
 	})()
 	for {
 		last := !time.Now().Before(*shown.Load())
@@ -125,7 +133,7 @@ func (p *pipeline) isRolledOut(ctx context.Context, s *wire.RolloutStatus) (bool
 	case !p.arePlacesFilled(ctx, s) || n.Trying+n.Waiting > n.Untouched:
 		return false, nil
 	case int(n.Healthy) < p.consumers && n.Refused > 0 && s.Blocked:
-		return false, errUntested
+		return false, untestedIn(s)
 	}
 	return int(n.Healthy) >= p.consumers, nil
 }
@@ -176,7 +184,7 @@ func (p *pipeline) await(ctx context.Context, task string, reached func(*wire.Ro
 			if failure != nil {
 				return &s, failure
 			}
-			if p.noteSurvivors(&s) && done {
+			if p.noteSurvivors(ctx, &s) && done {
 				return &s, nil
 			}
 			if s.Counts.Healthy > healthy || p.trialBegan(&s) > trial {
@@ -185,7 +193,7 @@ func (p *pipeline) await(ctx context.Context, task string, reached func(*wire.Ro
 			if countUnfilled(&s) > 0 {
 				timeout = p.timeout + rollouts.SuccessorWait
 			}
-			label.Store(new(task + ": " + describeProgress(&s)))
+			label.Store(new(task + ": " + p.describeForScreen(&s)))
 			err = fmt.Errorf("%s%s", describeProgress(&s), namesOf(&s, wire.ConsumerTrying, wire.ConsumerWaiting))
 			if s.Blocked {
 				err = fmt.Errorf("%w\n%w", err, errUntested)
@@ -283,6 +291,8 @@ func refusalOf(s *wire.RolloutStatus) error {
 		case c.Unrelated && trees.CountBlamed(s.Counts) > 0:
 		case c.Crashes > 1:
 			lines = append(lines, fmt.Sprintf("%s has crashed %d times%s", c.Name, c.Crashes, why))
+		case c.Sick && (c.State == wire.ConsumerRefused || c.State == wire.ConsumerLost):
+			lines = append(lines, c.Name+" "+reasonOf(&c))
 		case c.State == wire.ConsumerRefused:
 			lines = append(lines, c.Name+" refused the values"+why)
 		case c.State == wire.ConsumerLost:
@@ -293,6 +303,17 @@ func refusalOf(s *wire.RolloutStatus) error {
 		lines = append(lines, fmt.Sprintf("and %d more", more))
 	}
 	return errors.New(strings.Join(lines, "\n"))
+}
+
+// untestedIn returns errUntested, with a line for each consumer that fails its health check.
+func untestedIn(s *wire.RolloutStatus) error {
+	err := errUntested
+	for _, c := range s.Consumers {
+		if c.Sick {
+			err = fmt.Errorf("%w\n%s %s", err, c.Name, reasonOf(&c))
+		}
+	}
+	return err
 }
 
 // namesOf returns the first consumers in some states, in parentheses after a space.

@@ -37,7 +37,7 @@ Consumers are exec --watch, render --watch, and programs that report:
   healthy  it works with the current keys
   waiting  it has not tried them yet
   trying   it has them, but is not healthy yet
-  refused  it does not work with them, or keeps crashing
+  refused  it does not work with them, fails its health check, or keeps crashing
   lost     it died with the new values
   gone     during a rollout, it died without them, or its trial is repeated
   dropped  it has stopped reporting, and may still run
@@ -196,12 +196,18 @@ func consumersSheet(s *wire.RolloutStatus) term.Sheet {
 		} else if c.Restarted {
 			state += ", restarted"
 		}
-		sheet.Rows = append(sheet.Rows, []string{c.Name, state, describeRunning(&c, s.Revision), term.Mark(c.State != wire.ConsumerWaiting, c.Reason)})
+		isCurrent := c.State != wire.ConsumerWaiting || c.Sick // the refusal of one that waits is about older keys
+		sheet.Rows = append(sheet.Rows, []string{c.Name, state, describeRunning(&c, s.Revision), term.Mark(isCurrent, reasonOf(&c))})
 	}
 	if more := trees.CountConsumers(s.Counts) + int(s.Counts.Lost+s.Counts.Gone+s.Counts.Dropped) - len(s.Consumers); more > 0 {
 		sheet.Rows = append(sheet.Rows, []string{fmt.Sprintf("and %d more", more)})
 	}
 	return sheet
+}
+
+// reasonOf returns the reason of a refusal. It names a sickness even if the caller may not read the details.
+func reasonOf(c *wire.Consumer) string {
+	return cmp.Or(c.Reason, term.Mark(c.Sick, "fails its health check"))
 }
 
 // describeRunning returns the revision that a consumer runs, and the changes that stages keep from it.

@@ -1,0 +1,126 @@
+package rollout
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// This file says who has the change, and what the pipeline can see of them. It decides nothing.
+
+const (
+	// checkDelay is how long a health check takes to report a sickness: three failures, five seconds apart.
+	checkDelay = 15 * time.Second
+	// minCheckedBake leaves as much time to watch as the delay takes away.
+	minCheckedBake = 2 * checkDelay
+)
+
+// audienceOf returns nil if the status doesn't say.
+func audienceOf(s *wire.RolloutStatus) *wire.Audience {
+	if s.Stages == nil {
+		return nil
+	}
+	return s.Stages.Audience
+}
+
+// readDetails returns what the nodes know about the trial. If that fails, it returns no details, because only
+// messages depend on them.
+func (p *pipeline) readDetails(ctx context.Context) *wire.StageProgress {
+	s, err := trees.ReadRollout(ctx, p.client, p.prefix, 1, withStages)
+	if err != nil || s.Stages == nil {
+		return &wire.StageProgress{}
+	}
+	return s.Stages
+}
+
+func (p *pipeline) atTerminal() bool { return p.app.ScreenOf(p.app.Stderr).IsTerminal() }
+
+// describeForScreen is describeProgress. At a terminal, the last stage counts only the consumers to which the change
+// makes a difference, as the earlier ones do. Logs keep their text.
+func (p *pipeline) describeForScreen(s *wire.RolloutStatus) string {
+	a := audienceOf(s)
+	if a == nil || a.Admitted == 0 || s.HeldBy == s.Prefix || !p.atTerminal() {
+		return describeProgress(s)
+	}
+	return fmt.Sprintf("%d of %s healthy%s", a.Healthy, term.CountOf(int(a.Admitted), "affected consumer"), describeUnfilled(s))
+}
+
+// describeAudience is for a status whose admitted consumers are healthy. It names them at a terminal, and says once
+// what the rollout can't notice.
+func (p *pipeline) describeAudience(ctx context.Context, s *wire.RolloutStatus) {
+	a := audienceOf(s)
+	if !p.needsProgress() {
+		a = p.readDetails(ctx).Audience
+	}
+	if a == nil {
+		return
+	}
+	if p.atTerminal() && a.Admitted > 0 {
+		cli.Notef(p.app, "with the change: %s\n", listNames(a.Names, a.Admitted))
+	}
+	if p.toldOfChecks {
+		return
+	}
+	p.toldOfChecks = true
+	if p.check == "" {
+		p.noteUnchecked(a.Checks)
+	}
+	hasCheck := slices.ContainsFunc(a.Checks, func(c wire.ServiceChecks) bool { return c.Checked > 0 })
+	if hasCheck && p.bake > 0 && p.bake < minCheckedBake {
+		cli.Notef(p.app, "warning: health checks take %s to report a failure, so a bake of %s may miss it. Bake for at least %s\n",
+			checkDelay, p.bake, minCheckedBake)
+	}
+}
+
+// noteUnchecked names the services in which consumers lack a health check, each by one of those.
+func (p *pipeline) noteUnchecked(services []wire.ServiceChecks) {
+	var names []string
+	var unchecked int64
+	for _, c := range services {
+		if c.Unchecked > 0 {
+			names = append(names, term.Printable(c.UncheckedFor))
+			unchecked += c.Unchecked
+		}
+	}
+	if unchecked == 0 {
+		return
+	}
+	slices.Sort(names)
+	cli.Notef(p.app, "note: apply notices only crashes and refusals of %s without a health check, in the service%s of %s\n",
+		term.CountOf(int(unchecked), "consumer"), term.Mark(len(names) > 1, "s"), joinNames(names))
+}
+
+// noteStops says who has stopped with the change. Another process of their service may have vouched for them. a
+// may be nil.
+func (p *pipeline) noteStops(a *wire.Audience) {
+	if a == nil || len(a.Stops) == 0 {
+		return
+	}
+	var names []string
+	for _, s := range a.Stops {
+		times := fmt.Sprintf("%d times", s.Times)
+		if s.Times == 1 {
+			times = "once"
+		}
+		names = append(names, fmt.Sprintf("%s (%s)", s.Name, times))
+	}
+	all := int64(len(names)) + a.MoreStops
+	cli.Notef(p.app, "fencekv: %s stopped with the change: %s\nIf that was not planned, the new values may make a liveness probe fail\n",
+		term.CountOf(int(all), "consumer"), listNames(names, all))
+}
+
+// listNames lists some names of all that there are, and counts the others.
+func listNames(names []string, all int64) string {
+	list := term.Printable(strings.Join(names, ", "))
+	if more := all - int64(len(names)); more > 0 {
+		list += fmt.Sprintf(" and %d more", more)
+	}
+	return list
+}
