@@ -86,6 +86,27 @@ final class ConfigValues {
     torn = false;
   }
 
+  /** Gives the listeners the values in use again, if an error has cut a change short. */
+  void restoreListeners() {
+    if (!torn) {
+      return;
+    }
+    boolean restored = true;
+    for (Runnable listener : listeners) {
+      try {
+        Log.notifyListener(this::callListener, listener);
+      } catch (Error e) { // it must not hold up the report of the refusal
+        restored = false;
+        Log.listenerFailed(e);
+      }
+    }
+    torn = !restored;
+  }
+
+  DocumentException refusalFor(Throwable thrown) {
+    return new DocumentException(layers, "has a document that the program refuses", thrown);
+  }
+
   /** Explains a refusal to others. The message of the program's exception may quote a secret. */
   static String reasonOf(DocumentException refusal) {
     return refusal.getCause() == null ? String.format("%.800s", refusal.withoutEntryNames())
@@ -104,7 +125,7 @@ final class ConfigValues {
     } catch (DocumentException e) {
       throw e;
     } catch (Exception | AssertionError | LinkageError | StackOverflowError e) {
-      throw new DocumentException(layers, "has a document that the program refuses", e);
+      throw refusalFor(e);
     }
   }
 }

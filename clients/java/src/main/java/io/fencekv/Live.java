@@ -27,6 +27,7 @@ public final class Live<T> implements Supplier<T>, AutoCloseable {
   private volatile boolean closed;
 
   // Only the thread uses these.
+  private final ShortageRetries shortages;
   private Deque<Consumer<? super T>> behind = new ArrayDeque<>(); // lack the value
   private boolean broken;
 
@@ -35,6 +36,7 @@ public final class Live<T> implements Supplier<T>, AutoCloseable {
     this.nodes = this.kv.caller().nodes();
     this.prefix = prefix;
     this.source = source;
+    this.shortages = new ShortageRetries(nodes.platform());
     this.trouble = new Trouble("the last good value of " + Json.quote(prefix) + " stays in use");
     Fencekv starting = kv.as(Traffic.PROMPT);
     Position position = source.reset(starting);
@@ -95,6 +97,7 @@ public final class Live<T> implements Supplier<T>, AutoCloseable {
 
   private void noteShortage(Throwable error) {
     broken = true; // an event may have been lost
+    shortages.noteShortage();
     trouble.noteShortage(error);
   }
 
@@ -106,6 +109,7 @@ public final class Live<T> implements Supplier<T>, AutoCloseable {
   }
 
   private void keepCurrent(BooleanSupplier isOpen) {
+    shortages.pause(isOpen);
     var pauses = new Backoff(100, 5000);
     while (isOpen.getAsBoolean() && !Platform.isInterrupted()) {
       try {
@@ -138,19 +142,44 @@ public final class Live<T> implements Supplier<T>, AutoCloseable {
       trouble.report(e); // only another change can mend this
       return;
     }
-    trouble.clear();
+    if (behind.isEmpty()) { // otherwise the problem lasts until those listeners have a value
+      trouble.clear();
+    }
     notifying.lock();
     try {
       if (!closed && !next.equals(value)) {
         behind = new ArrayDeque<>(listeners);
         value = next;
       }
-      while (!behind.isEmpty()) {
-        Log.notifyListener(behind.peek(), value);
-        behind.remove();
-      }
+      notifyListeners();
     } finally {
       notifying.unlock();
     }
+  }
+
+  /** Gives one try to each listener that lacks the value. */
+  private void notifyListeners() {
+    Error shortage = null;
+    for (int left = behind.size(); left > 0; left--) {
+      Consumer<? super T> listener = behind.remove();
+      try {
+        Log.notifyListener(listener, value);
+      } catch (Error e) {
+        behind.add(listener);
+        if (!Loops.isShortage(e)) {
+          throw e;
+        }
+        shortage = e;
+      }
+    }
+    if (shortage != null) {
+      trouble.noteShortage(shortage);
+      shortages.rethrowUnlessLasting(prefix, shortage); // each read may give an unequal tree
+      trouble.report(new DocumentException(
+          prefix, "has a value for which a listener keeps running out of memory", shortage));
+    } else {
+      trouble.clear();
+    }
+    shortages.reset();
   }
 }

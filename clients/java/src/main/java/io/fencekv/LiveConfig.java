@@ -29,6 +29,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
   private final ConfigOptions options;
   private final Reporter reporter;
   private final ConfigSource source;
+  private final ShortageRetries shortages;
   private final Supplier<T> value;
   private final Optional<String> cacheFlaw; // as it was before the start
   private final Termination termination = new Termination(this::close);
@@ -52,6 +53,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     this.options = options;
     this.reporter = new Reporter(caller, tasks, options.layers(), options.name());
     this.source = new ConfigSource(caller, options, reporter.key());
+    this.shortages = new ShortageRetries(platform);
     this.cache = new ConfigCache(options, caller.routes().endpoints());
     this.cacheFlaw = cache.findFlaw();
     this.storeOfValues = cache.findStore();
@@ -231,7 +233,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     if (!hasThread.getAndSet(true)) {
       try {
         platform.start("config " + options.layers(),
-            Loops.surviving(this::keepCurrent, source::noteShortage, this::end));
+            Loops.surviving(this::keepCurrent, this::noteShortage, this::end));
       } catch (Error e) {
         hasThread.set(false);
         throw e;
@@ -239,7 +241,13 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     }
   }
 
+  private void noteShortage(Throwable error) {
+    shortages.noteShortage();
+    source.noteShortage(error);
+  }
+
   private void keepCurrent() {
+    shortages.pause(() -> !closed);
     while (!closed && !tasks.isClosed()) {
       Thread.interrupted(); // only close ends this thread
       reads.beginRefresh().ifPresentOrElse(this::serveRefresh, () -> readAndCheck(this::poll));
@@ -321,12 +329,21 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
       results = values.check(newest.document());
       values.replace(newest.document(), results);
       refusal = null;
+      shortages.reset();
     } catch (DocumentException e) {
-      refuse(new Refusal(newest.document(), e, ConfigValues.reasonOf(e)));
+      refuseNewest(e);
       if (results == null) {
         retries.schedule(new CheckRetries.Failed(newest, refusal.reason()), isNew);
       }
+    } catch (Error e) {
+      shortages.rethrowUnlessLasting(newest.document(), e);
+      refuseNewest(values.refusalFor(e));
     }
+  }
+
+  private void refuseNewest(DocumentException why) {
+    values.restoreListeners();
+    refuse(new Refusal(newest.document(), why, ConfigValues.reasonOf(why)));
   }
 
   private void refuse(Refusal next) {

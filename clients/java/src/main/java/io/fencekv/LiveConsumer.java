@@ -21,6 +21,7 @@ public final class LiveConsumer<T> implements Supplier<T>, AutoCloseable {
   private final Reporter reporter;
   private final Admission admission;
   private final Live<Tree> stored;
+  private final ShortageRetries shortages;
   private final Trouble trouble = new Trouble(STOPPED);
   private final BlockingQueue<Boolean> changed = new ArrayBlockingQueue<>(1);
   private final Termination termination = new Termination(this::close);
@@ -35,6 +36,7 @@ public final class LiveConsumer<T> implements Supplier<T>, AutoCloseable {
     this.tasks = tasks;
     this.prefix = prefix;
     this.use = use;
+    this.shortages = new ShortageRetries(platform);
     this.reporter = new Reporter(kv.caller(), tasks, List.of(prefix), name);
     this.admission = new Admission(kv.caller(), prefix, reporter.key());
     this.stored = kv.follow(prefix);
@@ -89,6 +91,7 @@ public final class LiveConsumer<T> implements Supplier<T>, AutoCloseable {
   }
 
   private void keepCurrent() {
+    shortages.pause(() -> !closed);
     while (step()) {
       trouble.clear();
     }
@@ -96,6 +99,7 @@ public final class LiveConsumer<T> implements Supplier<T>, AutoCloseable {
 
   private void noteShortage(Throwable error) {
     admission.forget(); // its view may have been lost
+    shortages.noteShortage();
     trouble.noteShortage(error);
   }
 
@@ -138,9 +142,18 @@ public final class LiveConsumer<T> implements Supplier<T>, AutoCloseable {
       value = use.apply(tree);
       refusal = null;
     } catch (RuntimeException e) {
-      refusal = new DocumentException(prefix, "has keys that the program refuses", e);
-      Log.warn("the keys of revision " + tree.position().revision() + " are refused", e);
+      refuse(tree, e);
+    } catch (Error e) {
+      shortages.rethrowUnlessLasting(
+          tree.entries().values().stream().map(Entry::revision).toList(), e);
+      refuse(tree, e);
     }
+    shortages.reset();
+  }
+
+  private void refuse(Tree tree, Throwable why) {
+    refusal = new DocumentException(prefix, "has keys that the program refuses", why);
+    Log.warn("the keys of revision " + tree.position().revision() + " are refused", why);
   }
 
   private void end() {

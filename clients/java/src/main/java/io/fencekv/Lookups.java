@@ -11,7 +11,6 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
-import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
 /**
@@ -32,9 +31,6 @@ final class Lookups {
   private static final long SLOW_AFTER = 200;
   private static final long MAX_FRESH = 30_000; // a pause of the JVM looks like a slow lookup
   private static final int MAX_ADDRESSES = 32; // of one name
-  // For a name that exists without an address. No lookup is sure to give a sample of this text.
-  private static final Pattern NO_ADDRESS =
-      Pattern.compile("No address associated|no usable address");
 
   private final Platform platform;
   private final List<Endpoint> named;
@@ -77,7 +73,7 @@ final class Lookups {
       return false;
     } catch (UnknownHostException sample) {
       String denial = String.valueOf(sample.getMessage()).replace(impossible, host);
-      return failure.equals(denial) || NO_ADDRESS.matcher(failure).find();
+      return failure.equals(denial);
     }
   }
 

@@ -75,12 +75,16 @@ final class Loops {
         }
         onShortage.accept(e);
       }
-      LockSupport.parkNanos(PAUSE_NANOS); // the platform's sleep allocates
+      pause();
     }
   }
 
+  static void pause() {
+    LockSupport.parkNanos(PAUSE_NANOS); // the platform's sleep allocates
+  }
+
   // Futures wrap the error, and so does the JDK while it links a lambda.
-  private static boolean isShortage(Throwable failure) {
+  static boolean isShortage(Throwable failure) {
     Throwable cause = failure;
     for (int i = 0; i < MAX_CAUSES && cause != null; i++) {
       if (cause instanceof OutOfMemoryError) {

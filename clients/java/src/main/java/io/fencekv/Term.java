@@ -32,7 +32,7 @@ final class Term {
   private volatile Throwable shortage; // since the last renewal, or null
 
   // Guarded by this.
-  private final Deque<Runnable> notices = new ArrayDeque<>(); // each calls a listener
+  private final Deque<Notice> notices = new ArrayDeque<>();
   private Platform.Moment sent; // the last renewal that was confirmed
   private long granted; // by that renewal. Reading it from the response would allocate
   private String lost; // why. Once it is set, it stays set
@@ -98,7 +98,8 @@ final class Term {
 
   void onLost(Consumer<? super LeaseLostException> listener) {
     LeaseLostException spare = lossBecause("the heap is full");
-    Runnable notice = Loops.surviving(() -> Log.notifyListener(listener, lossOr(spare)));
+    Runnable once = () -> Log.notifyListener(listener, lossOr(spare));
+    var notice = new Notice(once, Loops.surviving(once));
     synchronized (this) {
       if (timeLeft() > 0) {
         notices.add(notice);
@@ -108,7 +109,9 @@ final class Term {
         return;
       }
     }
-    deliver(notice);
+    if (!startThread(notice)) {
+      once.run(); // the caller gets an error
+    }
   }
 
   /** Ends the renewals. */
@@ -153,30 +156,47 @@ final class Term {
     if (timeLeft() > 0) {
       lose(Trouble.describeEnd(failure));
     }
-    Thread.interrupted(); // it was not meant for a listener
-    for (Runnable notice = nextNotice(); notice != null; notice = nextNotice()) {
-      deliver(notice);
+    while (!deliverRound()) {
+      Loops.pause();
     }
     tasks.remove(this);
   }
 
-  private synchronized Runnable nextNotice() {
-    return lost == null ? null : notices.poll();
-  }
-
-  private void deliver(Runnable notice) {
-    if (!startThread(notice)) {
+  /** Gives each notice one try, and reports whether none is left. */
+  private boolean deliverRound() {
+    for (int left = countNotices(); left > 0; left--) {
+      Thread.interrupted(); // it was not meant for a listener
+      Notice notice = takeNotice();
       try {
-        notice.run();
+        if (!startThread(notice)) {
+          notice.once().run();
+        }
       } catch (Throwable e) { // the other listeners still need this thread
-        Log.listenerFailed(e);
+        if (Loops.isShortage(e)) {
+          putBack(notice);
+        } else {
+          Log.listenerFailed(e);
+        }
       }
     }
+    return countNotices() == 0;
   }
 
-  private boolean startThread(Runnable notice) {
+  private synchronized int countNotices() {
+    return lost == null ? 0 : notices.size();
+  }
+
+  private synchronized Notice takeNotice() {
+    return notices.remove();
+  }
+
+  private synchronized void putBack(Notice notice) {
+    notices.add(notice); // its old place is free, so this allocates nothing
+  }
+
+  private boolean startThread(Notice notice) {
     try {
-      platform.start("loss", notice);
+      platform.start("loss", notice.untilHeard());
       return true;
     } catch (RuntimeException | Error e) {
       return false;
@@ -230,4 +250,7 @@ final class Term {
   private synchronized long leaseLeft() {
     return granted - platform.since(sent);
   }
+
+  /** Calls a listener. Only a notice with its own thread may wait for the end of a shortage. */
+  private record Notice(Runnable once, Runnable untilHeard) {}
 }

@@ -69,12 +69,16 @@ class LookupsTest {
 
   @Test
   void deletedNameLosesItsAddresses() throws IOException {
-    for (String denial : List.of(NO_SUCH_NAME, ": No address associated with hostname")) {
-      resolve(TLS, "127.0.0.1");
-      for (String text : List.of("kv.test" + denial, CACHED_FAILURE, FAILURE)) {
-        assertThrows(IOException.class, () -> resolve(TLS, text), text);
-      }
+    resolve(TLS, "127.0.0.1");
+    for (String text : List.of("kv.test" + NO_SUCH_NAME, CACHED_FAILURE, FAILURE)) {
+      assertThrows(IOException.class, () -> resolve(TLS, text), text);
     }
+  }
+
+  @Test
+  void englishTextMeansNothingSpecial() throws IOException {
+    resolve(TLS, "127.0.0.1");
+    assertEquals("127.0.0.1", resolve(TLS, "kv.test: No address associated with hostname"));
   }
 
   private String resolve(Endpoint endpoint, String text) throws IOException {

@@ -78,6 +78,51 @@ class ShortageTest extends Story {
   }
 
   @Test
+  void listenerThatNeedsAThreadSilencesNoOther() {
+    Lease lease = starved.lock(key, HOUR);
+    var heard = new CopyOnWriteArrayList<String>();
+    lease.onLost(loss -> host.start("submitted", () -> heard.add("first")));
+    lease.onLost(loss -> heard.add("second"));
+    host.refused = "";
+    host.pass(Duration.ofHours(1));
+    Remote.await(() -> heard.contains("second"));
+    assertThrows(OutOfMemoryError.class, () -> lease.onLost(loss -> host.start("late", null)));
+    host.refused = "none";
+    Remote.await(() -> heard.equals(List.of("second", "first")));
+  }
+
+  @Test
+  void valueThatNeverFitsReachesTheOtherListeners() {
+    other.put(key, "1");
+    var heard = new AtomicInteger();
+    Live<Tree> tree = starved.follow(prefix);
+    tree.subscribe(keys -> failFor2(keys.entries().size()));
+    tree.subscribe(keys -> heard.set(keys.entries().size()));
+    other.put(key + 2, "2");
+    Remote.await(() -> heard.get() == 2);
+    awaitProblem(tree::problem, "a listener keeps running out of memory");
+    other.put(key + 3, "3");
+    Remote.await(() -> heard.get() == 3 && tree.problem().isEmpty());
+  }
+
+  @Test
+  void consumersRefuseAValueThatNeverFits() {
+    other.put(key, "1");
+    var heard = new AtomicInteger();
+    var consumer = starved.follow(prefix, "use", keys -> failFor2(keys.entries().size()));
+    var config = starved.config(ConfigOptions.of(prefix), document -> document.toMap().size());
+    config.subscribe(heard::set);
+    config.subscribe(this::failFor2);
+    other.put(key + 2, "2");
+    Remote.await(() -> other.list("rollouts/" + prefix + "@consumers/").entries().values().stream()
+        .filter(report -> report.text().contains("threw java.lang.OutOfMemoryError")).count() == 2);
+    assertEquals(List.of(1, 1, 1), List.of(consumer.get(), config.get(), heard.get()));
+    other.put(key + 3, "3");
+    Remote.await(() -> consumer.get() == 3 && consumer.problem().isEmpty());
+    Remote.await(() -> heard.get() == 3 && config.problem().isEmpty());
+  }
+
+  @Test
   void lockWithoutAThreadIsGivenBack() {
     host.refused = "lease";
     assertThrows(OutOfMemoryError.class, () -> starved.lock(key, HOUR));
@@ -135,6 +180,14 @@ class ShortageTest extends Story {
     assertEquals(2, config.refresh(Remote.PATIENCE));
   }
 
+  private int failFor2(int size) {
+    if (size == 2) {
+      host.pass(Duration.ofSeconds(4));
+      throw new OutOfMemoryError("a huge buffer");
+    }
+    return size;
+  }
+
   private static <T> T failOnce(AtomicBoolean fails, T result) {
     if (fails.getAndSet(false)) {
       throw new OutOfMemoryError("no heap");
@@ -153,7 +206,7 @@ class ShortageTest extends Story {
     volatile String broken = ""; // the name of a thread that gets another error
     private volatile long passed;
 
-    void pass(Duration time) {
+    synchronized void pass(Duration time) {
       passed += time.toMillis();
     }
 
