@@ -7,7 +7,7 @@
 //
 // fencekv.d.ts describes every method. This file turns them into requests, and lib/ does the rest.
 
-import { checkRollbackTarget, checkWriteOptions } from "./lib/conditions.js";
+import { checkOptionsOrIndex, checkRollbackTarget, checkWriteOptions } from "./lib/conditions.js";
 import { Config } from "./lib/config.js";
 import { consume } from "./lib/consumer.js";
 import { documentsOf, parseDocument } from "./lib/document.js";
@@ -122,7 +122,7 @@ export class Client {
   }
 
   async erase(key, options, ...extra) {
-    checkWriteOptions(options, extra);
+    checkOptionsOrIndex(options, extra);
     return this.#write(post(pathOf("erase", key)), options);
   }
 
@@ -157,12 +157,12 @@ export class Client {
   }
 
   async delete(key, options, ...extra) {
-    checkWriteOptions(options, extra);
+    checkOptionsOrIndex(options, extra);
     return this.#write({ method: "DELETE", path: pathOf("kv", key) }, options);
   }
 
   async txn(transaction, options, ...extra) {
-    checkWriteOptions(options, extra);
+    checkOptionsOrIndex(options, extra);
     return this.#write({ ...txnRequest(transaction), scope: transaction.resource }, options);
   }
 
@@ -269,7 +269,7 @@ export class Client {
   }
 
   async revoke(resource, options = {}, ...extra) {
-    checkWriteOptions(options, extra);
+    checkOptionsOrIndex(options, extra);
     const { token, ...others } = options;
     return this.#write({ ...post(pathOf("revoke", resource)), query: { token } }, others);
   }

@@ -9,15 +9,28 @@ const CONDITION_FIELDS = ["to", "only", "tokens", "unchanged"]; // and those tha
 const FIELDLESS_TYPES = ["Number", "BigInt", "Date", "Promise"];
 const NO_TARGET_TYPES = [...FIELDLESS_TYPES, "Array", "Set", "Map", "Boolean", "Symbol"];
 
+let hasWarnedOfNumber = false;
+
 /**
- * Refuses a revision or token in the place of a write's options. Falsy ones are absent, as in
- * `revision && { ifRevision: revision }`.
+ * Is checkWriteOptions for a method whose options are its second argument. Array.from, iterator
+ * helpers and p-map pass an index there, which looks just like a revision.
  * @param {any} options @param {unknown[]} extra the arguments after the options
  */
-export function checkWriteOptions(options, [collection]) {
-  // keys.map(kv.delete.bind(kv)) passes each key's index, and then the keys.
-  const isCallback = Array.isArray(collection) || collection instanceof Map;
-  if (!options || isCallback) return;
+export function checkOptionsOrIndex(options, extra) {
+  if (!(Number.isInteger(options) && options >= 0)) return checkWriteOptions(options, extra);
+  if (hasWarnedOfNumber || isCallback(extra)) return;
+  hasWarnedOfNumber = true;
+  console.warn("fencekv: a write ignores the number in the place of its options. Name a " +
+    "condition, as in { ifRevision: 7 } or { token: 7 }. If the number is an index, wrap the " +
+    "call, as in (key) => kv.delete(key).");
+}
+
+/**
+ * Refuses a revision or token in the place of a write's options.
+ * @param {any} options @param {unknown[]} extra the arguments after the options
+ */
+export function checkWriteOptions(options, extra) {
+  if (isAbsent(options) || isCallback(extra)) return;
   const hidesCondition =
     options instanceof Map && (options.has("token") || options.has("ifRevision"));
   if (hidesCondition || FIELDLESS_TYPES.includes(typeNameOf(options))) {
@@ -32,7 +45,7 @@ export function checkWriteOptions(options, [collection]) {
 
 /** Without a target, a rollback undoes the last change. @param {unknown} target */
 export function checkRollbackTarget(target) {
-  if (!target) return;
+  if (isAbsent(target)) return;
   if (typeof target === "function" || NO_TARGET_TYPES.includes(typeNameOf(target))) {
     throw invalid(`The target of the rollback has the type ${typeNameOf(target)}.\n` +
       "Pass an object such as { to: 7 } or { only: [7] }.");
@@ -48,11 +61,27 @@ export function checkField(name, value) {
   const given = this[name]; // value is the result of its toJSON
   const mayBeNull = CONDITION_FIELDS.includes(name);
   const isCondition = mayBeNull || /^if[A-Z]/.test(name);
-  const isAbsent = given === undefined || (mayBeNull && given === null);
-  if (!isCondition || isAbsent) return value;
+  const isLeftOut = given === undefined || (mayBeNull && given === null);
+  if (!isCondition || isLeftOut) return value;
   if ((JSON.stringify(value) ?? "null") !== "null") return value;
   const shown = typeof given === "function" ? "a function" : String(given);
   throw invalid(`${name} is ${shown}.\nGive it a valid value, or leave it out.`);
+}
+
+/**
+ * Falsy arguments are absent, as in `revision && { ifRevision: revision }`. NaN is a failed parse.
+ * @param {unknown} argument
+ */
+function isAbsent(argument) {
+  return !argument && !Number.isNaN(argument);
+}
+
+/**
+ * keys.map(kv.delete.bind(kv)) passes each key's index, and then the keys.
+ * @param {unknown[]} extra the arguments after the options
+ */
+function isCallback([collection]) {
+  return Array.isArray(collection) || collection instanceof Map;
 }
 
 /** @param {unknown} value @returns {string} such as "Date" */

@@ -1,5 +1,5 @@
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
-import { checkWriteOptions } from "./conditions.js";
+import { checkOptionsOrIndex, checkWriteOptions } from "./conditions.js";
 import { briefId, jsonOf, pathOf, post } from "./encoding.js";
 import { errorOf, LockLostError } from "./errors.js";
 import { Deadline, onAbort, pauseSince, startTimer, within } from "./time.js";
@@ -70,7 +70,7 @@ export class Lock {
   }
 
   async delete(key, options, ...extra) {
-    checkWriteOptions(options, extra);
+    checkOptionsOrIndex(options, extra);
     return this.#guard(options, (token) => this.#client.delete(key, { ...options, token }));
   }
 

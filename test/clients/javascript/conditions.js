@@ -5,7 +5,9 @@ import assert from "node:assert/strict";
 import { inspect } from "node:util";
 import { setUp } from "./driver.js";
 
-const NO_OPTIONS = [7, 7n, new Date(), Promise.resolve({ ifRevision: 7 }), new Map([["token", 7]])];
+const NO_OPTIONS = [
+  NaN, -1, 7n, new Date(), Promise.resolve({ ifRevision: 7 }), new Map([["token", 7]]),
+];
 const NO_JSON = [NaN, Infinity, new Date(NaN), () => 7, Symbol("7")];
 
 export default {
@@ -33,7 +35,13 @@ export default {
         (options) => lock.txn(ops, options),
       ],
       [
-        [...NO_OPTIONS, true, [], [7], new Set([7]), async () => 7],
+        [7],
+        (options) => kv.put(key, "v", options),
+        (options) => kv.rollback(resource, {}, options),
+        (options) => lock.put(key, "v", options),
+      ],
+      [
+        [...NO_OPTIONS, 7, true, [], [7], new Set([7]), async () => 7],
         (target) => kv.rollback(resource, target),
         (target) => kv.checkRollback(resource, target),
       ],
@@ -89,5 +97,40 @@ export default {
       await Promise.all([...keys, key].map(lock.delete.bind(lock)));
     });
     assert.deepEqual((await kv.list({ prefix: resource })).keys, []);
+  },
+
+  async "an index in the place of the options only gives one warning"() {
+    const { key: name, ...rest } = await setUp();
+    const kv = /** @type {any} */ (rest.kv);
+    const resource = `${name}/`;
+    const keys = [`${name}/a`, `${name}/b`];
+    const batches = keys.map((key) => [{ op: "put", key, value: "v" }]);
+    const callEach = (values, owner, method) =>
+      Promise.all(Array.from(values, owner[method].bind(owner)));
+    const count = async () => (await kv.list({ prefix: resource })).keys.length;
+
+    // The first calls warn before they wait, so no other story runs meanwhile.
+    const { warn } = console;
+    const warnings = [];
+    console.warn = (text) => warnings.push(text);
+    const written = callEach(batches.map((ops) => ({ resource, ops })), kv, "txn");
+    console.warn = warn;
+    await written;
+    assert.equal(warnings.length, 1);
+    assert.match(warnings[0], /^fencekv: .* ifRevision/);
+
+    assert.equal(await count(), 2);
+    await callEach(keys, kv, "delete");
+    assert.equal(await count(), 0);
+    await callEach(keys, kv, "erase");
+    await kv.withLock(resource, async (lock) => {
+      await callEach(batches, lock, "txn");
+      assert.equal(await count(), 2);
+      await callEach(keys, lock, "delete");
+    });
+    assert.equal(await count(), 0);
+    for (const key of keys) await kv.acquire(key, { ttlMs: 3_600_000 });
+    await callEach(keys, kv, "revoke");
+    for (const key of keys) await kv.acquire(key, { ttlMs: 3_600_000 });
   },
 };
