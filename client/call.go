@@ -22,6 +22,7 @@ import (
 	"github.com/fencekv/fencekv/internal/calltrace"
 	"github.com/fencekv/fencekv/internal/state/briefid"
 	"github.com/fencekv/fencekv/internal/sys/randomid"
+	"github.com/fencekv/fencekv/internal/text/jsonerror"
 )
 
 // Call describes one call of the HTTP API, for Client.Do. You only need it for routes without a
@@ -407,7 +408,7 @@ func decodeAnswer[T any](a *Answer) (*T, error) {
 		decodeResult(a, body)
 		return body, nil
 	}
-	if err := json.Unmarshal(a.Body, body); err != nil {
+	if err := jsonerror.Unmarshal(a.Body, body); err != nil {
 		return nil, fmt.Errorf("read response: %w", err)
 	}
 	return body, nil

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/calltrace"
+	"github.com/fencekv/fencekv/internal/text/jsonerror"
 )
 
 // Event reports what changed under a prefix at one revision of the store. That is one key, or all
@@ -195,7 +195,7 @@ func (w *watch) finalRefusal(op *Call, r tryResult) error {
 // handleLine processes one line of the stream, which is an event in JSON.
 func (w *watch) handleLine(line []byte) error {
 	e := new(Event)
-	err := json.Unmarshal(line, e) // sets the type even if another field doesn't fit
+	err := jsonerror.Unmarshal(line, e) // sets the type even if another field doesn't fit
 	if e.Type != "" && e.Type != wire.WatchChange && e.Type != wire.WatchBookmark && e.Type != wire.WatchEnd {
 		return nil // of a newer release, so its fields may mean anything
 	}

@@ -40,9 +40,21 @@ func Decode(document []byte, into any, o Options) (warnings []Warning, err error
 	decoder := json.NewDecoder(bytes.NewReader(document))
 	decoder.UseNumber()
 	if err := decoder.Decode(into); err != nil {
-		return nil, err
+		return nil, withoutValue(err)
 	}
 	return warnings, nil
+}
+
+// withoutValue removes the number that doesn't fit from an error, because it may be a password. Package
+// jsonerror can't do that here. It would call the methods of the program's types twice.
+func withoutValue(err error) error {
+	wrong, ok := err.(*json.UnmarshalTypeError) // a wrapped one has the program's own words
+	if !ok {
+		return err
+	}
+	shown := *wrong
+	shown.Value, _, _ = strings.Cut(wrong.Value, " ")
+	return &shown
 }
 
 // Fit returns the JSON that Decode gives to encoding/json. It calls no method of t.

@@ -14,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/jsonerror"
 )
 
 // This file has the calls that don't belong into the client's API, each with the reason. No other file of
@@ -158,7 +159,7 @@ func decode[T any](answer *client.Answer, err error) (*T, error) {
 		return nil, err
 	}
 	body := new(T)
-	if err := json.Unmarshal(answer.Body, body); err != nil {
+	if err := jsonerror.Unmarshal(answer.Body, body); err != nil {
 		return nil, fmt.Errorf("read response: %w", err)
 	}
 	return body, nil
