@@ -110,7 +110,7 @@ func TestStagesOfCI(t *testing.T) {
 func TestQuickAndFullCI(t *testing.T) {
 	for form, want := range map[string]struct{ stages, race, short string }{
 		"":     {"packages build test test-long races system ui sql modules compat check lint chart", "", "1"},
-		"full": {"packages build test test-long system ui sql modules compat conformance deploy proxies soak matrix/bun matrix/deno check lint chart platforms planted yaml explore rollouts", "1", ""},
+		"full": {"packages build test test-long system ui sql modules compat conformance deploy proxies soak loopback matrix/bun matrix/deno check lint chart platforms planted yaml explore rollouts", "1", ""},
 	} {
 		output, _ := runCI(t, "nothing", strings.Fields(form)...)
 		if diff := cmp.Diff(want.stages, stagesThat("passed", output)); diff != "" {
