@@ -3,6 +3,7 @@
 import _thread
 import io
 import json
+import logging
 import queue
 import socket
 import ssl
@@ -153,6 +154,23 @@ def run_for(block: AbstractContextManager[object], order: dict[str, float]) -> N
         sleep(order["forMs"] / 1000)
 
 
+def check_health() -> None:
+    reply = ask(check=True)
+    sleep(reply["afterMs"] / 1000)
+    if reply["fault"]:
+        raise type(reply["body"], (Exception,), {})  # this client reports only an exception's type
+
+
+def follow_with_health(kv: fencekv.Client, order: dict[str, float]) -> None:
+    within = {"healthy_within": order["withinMs"] / 1000} if order["withinMs"] else {}
+    options = {"name": "adapter", "on_error": id, "health": check_health, **within}
+    with kv.config("k/", check=lambda document: "bad" not in document, **options) as config:
+        if order["stoppingMs"]:
+            sleep(order["stoppingMs"] / 1000)
+            config.stopping()
+        sleep((order["forMs"] - order["stoppingMs"]) / 1000)
+
+
 def call(kv, order, last):
     own = fencekv.Request(order["requestId"]) if order["requestId"] else None
     calls = {
@@ -165,6 +183,7 @@ def call(kv, order, last):
         "lock": lambda: kv.lock("k", ttl=3600, wait=order["waitMs"] / 1000),
         "hold": lambda: kv.lock("k", ttl=6, grace=order["graceMs"] / 1000).sleep(5.9),
         "follow": lambda: run_for(kv.config("k/", name="adapter", on_error=id), order),
+        "health": lambda: follow_with_health(kv, order),
         "register": lambda: run_for(kv.register("k", "", on_error=id), order),
         "keep": lambda: run_for(kv.lock("k"), order),
     }
@@ -172,6 +191,7 @@ def call(kv, order, last):
 
 
 def main():
+    logging.getLogger("fencekv").addHandler(logging.NullHandler())
     time.monotonic = time.time = lambda: now
     time.sleep, socket.socket = sleep, Socket
     threading.Thread.start, queue.SimpleQueue = start_thread, Queue

@@ -20,6 +20,8 @@ from ._cancel import Scope, check
 from ._client import Client
 from ._consumer import Consumer
 from ._errors import Error
+from ._health import DEFAULT_WITHIN
+from ._health_function import check_arguments, on_running_loop
 from ._jobs import Block, Job, in_new_thread
 from ._lease import Lease
 from ._register import Registration
@@ -95,7 +97,9 @@ async def _iterate(endless: Generator[_T, None, None]) -> AsyncGenerator[_T, Non
 
 
 async def _consume(
-    follow: Callable[..., Generator[Tree, None, None]], report: Callable[[Tree], object]
+    follow: Callable[..., Generator[Tree, None, None]],
+    report: Callable[[Tree], object],
+    health: Callable[[], object] | None,
 ) -> AsyncGenerator[Tree, None]:
     """Like _iterate, but report runs in the event loop, and the end waits for the last report."""
     loop, scope = asyncio.get_running_loop(), Scope()
@@ -117,7 +121,7 @@ async def _consume(
         wait([job.future])
         trees._end(orderly)
 
-    trees, orderly = cast(Consumer, follow(report=use)), False
+    trees, orderly = cast(Consumer, follow(report=use, health=on_running_loop(health))), False
     try:
         with suppress(GeneratorExit):
             while True:
@@ -399,14 +403,22 @@ class AsyncClient:
         keep_leased: bool = False,
         report: Callable[[Tree], object] | None = None,
         name: str | None = None,
+        health: Callable[[], object] | None = None,
+        healthy_within: float = DEFAULT_WITHIN,
     ) -> AsyncGenerator[Tree, None]:
-        """Like Client.follow, for async for. A cancellation ends it, and report may be async."""
+        """Like Client.follow, for async for. A cancellation ends it.
+
+        report and health may be async.
+        """
+        check_arguments(None if callable(health) else health, healthy_within)
+        if report is None and health is not None:
+            report = len  # accepts every tree
         follow = partial(self._blocking.follow, prefix, keep_leased=keep_leased, name=name)
         if report is None:
             return _iterate(follow())
         if not callable(report):
             raise TypeError("report is no function\nPass one that takes a Tree.")
-        return _consume(follow, report)
+        return _consume(partial(follow, healthy_within=healthy_within), report, health)
 
     @overload
     def config(
@@ -428,6 +440,7 @@ class AsyncClient:
         """Like Client.config. Use the result in an async with statement.
 
         on_change and on_error run in the event loop, and may be async. check runs in a thread.
+        An async health runs in the event loop, and a plain one in a thread.
         """
         return AsyncConfig(partial(self._blocking.config, layers), options)
 

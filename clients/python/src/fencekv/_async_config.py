@@ -13,6 +13,7 @@ from typing import Any, Generic, TypeVar
 from . import _exit
 from ._cancel import Cancelled, Scope
 from ._config import Config
+from ._health_function import on_running_loop
 from ._hedge import TICK
 from ._jobs import Block, Job, in_new_thread
 
@@ -31,6 +32,7 @@ class AsyncConfig(Generic[_T]):
         self._following: Job[None] | None = None
         self._leave = threading.Event()
         self._orderly = True
+        self._stopping = False
 
     @property
     def current(self) -> _T:
@@ -38,6 +40,12 @@ class AsyncConfig(Generic[_T]):
         if not self._blocking:
             raise RuntimeError("this config has not started\nUse it with async with.")
         return self._blocking.current
+
+    def stopping(self) -> None:
+        """End the health checks, like Config.stopping. This is not async, and doesn't wait."""
+        self._stopping = True
+        if self._blocking:
+            self._blocking.stopping()
 
     async def close(self, *, failed: bool | None = None) -> None:
         """Stop following before the block ends, like Config.close."""
@@ -52,6 +60,9 @@ class AsyncConfig(Generic[_T]):
             if callable(function := self._options.get(name)):
                 loop = asyncio.get_running_loop()
                 self._options[name] = partial(_call_in_loop, loop, self._leave, function)
+        if (health := self._options.get("health")) is not None:
+            self._options["health"] = on_running_loop(health)
+            _exit.Sigterm.observe()  # the config starts in a thread, which can't do that
         scope, started = Scope(), Job[None]()
         follow = partial(self._follow, scope, started.future)
         self._following = Job[None]().start(follow, in_new_thread)
@@ -85,6 +96,8 @@ class AsyncConfig(Generic[_T]):
         except BaseException as error:
             started.set_exception(error)
             return
+        if self._stopping:
+            config.stopping()
         started.set_result(None)
         self._leave.wait()
         config._end(self._orderly)

@@ -22,6 +22,8 @@ from ._consumer import Consumer, Loop
 from ._errors import CompactedError, Error
 from ._files import Lane
 from ._follow import Follower
+from ._health import DEFAULT_WITHIN
+from ._health_function import check_arguments
 from ._history import Difference, History, Policy, parse_difference, parse_history, parse_policy
 from ._lease import Lease, acquire
 from ._login import Credential, Login
@@ -239,6 +241,8 @@ class Client(Writer):
         on_error: Callable[[Exception], object] | None = None,
         retry_check_for: float = 0,
         parse_float: Callable[[str], Any] = float,
+        health: Callable[[], object] | None = None,
+        healthy_within: float = DEFAULT_WITHIN,
     ) -> Config[Any]:
         ...
 
@@ -256,6 +260,8 @@ class Client(Writer):
         on_error: Callable[[Exception], object] | None = None,
         retry_check_for: float = 0,
         parse_float: Callable[[str], Any] = float,
+        health: Callable[[], object] | None = None,
+        healthy_within: float = DEFAULT_WITHIN,
     ) -> Config[_T]:
         ...
 
@@ -272,6 +278,8 @@ class Client(Writer):
         on_error: Callable[[Exception], object] | None = None,
         retry_check_for: float = 0,
         parse_float: Callable[[str], Any] = float,
+        health: Callable[[], object] | None = None,
+        healthy_within: float = DEFAULT_WITHIN,
     ) -> Config[Any]:
         """Follow the typed document that some prefixes give together, as one consumer of rollouts.
 
@@ -298,6 +306,11 @@ class Client(Writer):
                 The retries continue until the document changes. This call waits that long too,
                 unless it can start from the cache.
             parse_float: As for document.
+            health: Says whether the program works, so that a rollout undoes a change that breaks
+                it. It runs every 5 s in a thread, and fails with an exception, with False or after
+                3 s. Three failures in a row are reported as a refusal, until two checks in a row
+                pass. It changes nothing else. Config.stopping ends the checks.
+            healthy_within: Seconds for the first pass of health after a start or a new value.
         """
         prefixes, pid = _as_list(layers), os.getpid()
         urls = list(dict.fromkeys(endpoint.url for endpoint in self._caller.nodes.endpoints))
@@ -318,6 +331,8 @@ class Client(Writer):
                 on_error=on_error,
                 retry_check_for=retry_check_for,
                 parse_float=parse_float,
+                health=health,
+                healthy_within=healthy_within,
             )
         )
 
@@ -443,6 +458,8 @@ class Client(Writer):
         keep_leased: bool = False,
         report: Callable[[Tree], object],
         name: str | None = None,
+        health: Callable[[], object] | None = None,
+        healthy_within: float = DEFAULT_WITHIN,
     ) -> Consumer: ...
 
     @overload
@@ -453,6 +470,20 @@ class Client(Writer):
         keep_leased: bool = False,
         report: Callable[[Tree], object] | None = None,
         name: str | None = None,
+        health: Callable[[], object],
+        healthy_within: float = DEFAULT_WITHIN,
+    ) -> Consumer: ...
+
+    @overload
+    def follow(
+        self,
+        prefix: str,
+        *,
+        keep_leased: bool = False,
+        report: Callable[[Tree], object] | None = None,
+        name: str | None = None,
+        health: Callable[[], object] | None = None,
+        healthy_within: float = DEFAULT_WITHIN,
     ) -> Generator[Tree, None, None]: ...
 
     def follow(
@@ -462,6 +493,8 @@ class Client(Writer):
         keep_leased: bool = False,
         report: Callable[[Tree], object] | None = None,
         name: str | None = None,
+        health: Callable[[], object] | None = None,
+        healthy_within: float = DEFAULT_WITHIN,
     ) -> Generator[Tree, None, None]:
         """Yield the keys that begin with prefix, and the newest ones again after each change.
 
@@ -475,7 +508,12 @@ class Client(Writer):
                 tree first, and raises an exception to refuse it. Such a tree is not yielded.
                 Any thread may close such a follower, which is an orderly end.
             name: What rollouts call this consumer. By default the program, host and process.
+            health: As for config. It makes this a consumer even without report.
+            healthy_within: As for config.
         """
+        check_arguments(health, healthy_within)
+        if report is None and health is not None:
+            report = len  # accepts every tree
         caller = self._caller.for_follower()
         read = partial(_read_current_tree, caller)
         if report is None:
@@ -483,6 +521,8 @@ class Client(Writer):
         if not callable(report) or inspect.iscoroutinefunction(report):
             raise TypeError("report is no plain function\nPass one, or use AsyncClient.")
         reporter = self._reporter([prefix], name, None)
+        if health is not None:
+            reporter.add_check(health, healthy_within)
         return Consumer(Loop(caller, read, keep_leased, reporter, report))
 
     def _reporter(

@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from . import _cancel, _exit, _fork
+from . import _cancel, _exit, _fork, _health_function
 from ._cache import Cache
 from ._caller import Caller, backoff
 from ._check_retries import CheckRetries
@@ -53,6 +53,8 @@ class Options:
     on_error: Callable[[Exception], object] | None
     retry_check_for: float
     parse_float: Callable[[str], Any]
+    health: Callable[[], object] | None
+    healthy_within: float
 
     def __post_init__(self) -> None:
         if not self.layers or not all(isinstance(layer, str) for layer in self.layers):
@@ -66,6 +68,7 @@ class Options:
             function = getattr(self, name)
             if function and (not callable(function) or inspect.iscoroutinefunction(function)):
                 raise TypeError(f"{name} is no plain function\nPass one that is not async.")
+        _health_function.check_arguments(self.health, self.healthy_within)
 
 
 class Config(Generic[_T]):
@@ -74,9 +77,11 @@ class Config(Generic[_T]):
     def __init__(self, options: Options) -> None:
         self._options = options
         self._closed = False
+        self._stopping_in: set[int] = set()  # a child may stop before its first read
         self._latest = _Follower(options)
         self._followers = {os.getpid(): self._latest}  # by process, because a fork has no threads
         self._latest.start()
+        self._observe_sigterm()
 
     @property
     def current(self) -> _T:
@@ -86,7 +91,17 @@ class Config(Generic[_T]):
         """
         follower = self._followers.get(os.getpid()) or self._resume()
         value: _T = follower.read()
+        self._observe_sigterm()  # a server may have installed its handler since the start
         return value
+
+    def stopping(self) -> None:
+        """End the health checks of this process, so that a drain is not taken for sickness.
+
+        Any thread or signal handler may call this when a shutdown begins. close does it too.
+        """
+        self._stopping_in.add(os.getpid())
+        if follower := self._followers.get(os.getpid()):
+            follower.stop_checks()
 
     def close(self, *, failed: bool | None = None) -> None:
         """Stop following in this process, and wait up to 3 s to tell rollouts.
@@ -114,12 +129,18 @@ class Config(Generic[_T]):
         if follower := self._followers.get(os.getpid()):
             follower.close(orderly)
 
+    def _observe_sigterm(self) -> None:
+        if self._options.health is not None and not self._closed:
+            _exit.Sigterm.observe()
+
     def _resume(self) -> _Follower:
         """Make a forked child a consumer. Many children never read, so the fork doesn't do it."""
         if self._closed:
             return self._latest
         new = self._latest.for_child()
         self._latest = self._followers.setdefault(os.getpid(), new)
+        if os.getpid() in self._stopping_in:
+            self._latest.stop_checks()
         if self._latest is new:
             with suppress(RuntimeError):  # no thread starts while the program exits
                 new.follow_in_thread()
@@ -132,7 +153,7 @@ class _Value(NamedTuple):
 
 
 class _Follower:
-    """The consumer of one process. It has no mutex, which a fork or a signal could find locked."""
+    """The consumer of one process. It has no mutex that a fork or a signal could find locked."""
 
     def __init__(self, options: Options) -> None:
         self._options = options
@@ -144,6 +165,8 @@ class _Follower:
         self._forget_exit: Callable[[], None] = lambda: None
         self._closed = False
         self._forks_at_start = self._forks_at_read = _forks
+        if options.health is not None and not _health_function.is_left_with_parent(options.health):
+            self._reporter.add_check(options.health, options.healthy_within, self._only_forks)
 
         # After the start, only the thread changes these.
         self._current: _Value | None = None
@@ -192,13 +215,17 @@ class _Follower:
         self._thread.start()
 
     def read(self) -> Any:
-        self._forks_at_read = _forks
+        if not _health_function.is_caller():  # a check doesn't show that a parent uses the values
+            self._forks_at_read = _forks
         while self._readable_at and time.monotonic() < self._readable_at:
             if threading.current_thread() is self._thread:
                 break
             time.sleep(0.005)
         assert self._current
         return self._current.value
+
+    def stop_checks(self) -> None:
+        self._reporter.stop_checks()
 
     def close(self, orderly: bool) -> None:
         if os.getpid() != self._pid:  # a child inherits atexit, and the socket of the poll
@@ -341,7 +368,7 @@ class _Follower:
         if state != "healthy" and not self._only_forks():
             fields.update(tried={"revision": offer.revision, "held": offer.held})
         fields.update(reason=reason, failed=self._failed)
-        self._reporter.send(state, offer.revision, offer.held, **fields)
+        self._reporter.send(state, offer.store, offer.revision, offer.held, **fields)
 
     def _only_forks(self) -> bool:
         """Report whether the process leaves the values to its children, like gunicorn's master.

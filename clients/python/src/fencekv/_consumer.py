@@ -48,6 +48,10 @@ class Consumer(Generator[Tree, None, None]):
     def throw(self, *error: Any) -> Tree:
         return self._trees.throw(*error)
 
+    def stopping(self) -> None:
+        """End the health checks, like Config.stopping."""
+        self._loop.stop_checks()
+
     def close(self, *, failed: bool | None = None) -> None:
         """End the loop. failed works as in Config.close."""
         self._end(_exit.is_caller_orderly(failed))
@@ -111,6 +115,9 @@ class Loop:
         self._close_report(orderly)
         self._stopped = True
 
+    def stop_checks(self) -> None:
+        self._reporter.stop_checks()
+
     def _accepted_trees(self) -> Generator[Tree, None, None]:
         shown, reason = None, ""
         with closing(self._follower.every_tree(self._has_news)) as trees:
@@ -118,13 +125,13 @@ class Loop:
                 keys = tree.store_id, [(e.key, e.revision, e.missing) for e in tree.values()]
                 if is_new := keys != shown:
                     shown = keys
-                    self._reporter.send("trying", tree.revision, held)
+                    self._reporter.send("trying", tree.store_id, tree.revision, held)
                     self._check_running()
                     self._checking = True
                     reason = _try(self._use, tree)
                     self._checking = False
                 state = "refused" if reason else "healthy"
-                self._reporter.send(state, tree.revision, held, reason=reason)
+                self._reporter.send(state, tree.store_id, tree.revision, held, reason=reason)
                 if is_new and not reason:
                     yield tree
 

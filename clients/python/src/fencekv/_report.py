@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from ._call import Call
+from ._health_check import HealthCheck
 from ._report_key import Report, ReportKey
 
 _MAX_FIELDS = 5  # in a reason
@@ -42,41 +43,68 @@ class Reporter:
         self._register = register
         self._registration: ReportKey | None = None
         self._farewell: str | None = None  # set by the first close
-        self._report: dict[str, object] = {"name": name, "prefixes": prefixes, "stages": True}
-        self._report.update(startedMs=int(time.time() * 1000), running=0)
+        self._said: dict[str, object] = {"name": name, "prefixes": prefixes, "stages": True}
+        self._said.update(startedMs=int(time.time() * 1000), running=0)
+        self._check: HealthCheck | None = None
+        self._published: dict[str, object] = {}  # with a check, its mutex guards this
 
-    def send(self, state: str, revision: int, held: list[int], **fields: object) -> None:
+    def add_check(
+        self, health: Callable[[], object], within: float, only_forks: Callable[[], bool] = bool
+    ) -> None:
+        """Give the consumer a health check, before the first send."""
+        self._check = HealthCheck(health, within, only_forks, self._publish)
+
+    def send(
+        self, state: str, store: str, revision: int, held: list[int], **fields: object
+    ) -> None:
         """Wait a moment for the store unless all is well, so that a crash counts against revision.
 
         The fields stay in later reports, apart from the reason.
         """
-        report: dict[str, object] = {**self._report, "reason": "", **fields}
-        report.update(state=state, revision=revision, held=held)
+        said: dict[str, object] = {**self._said, "reason": "", **fields}
+        said.update(state=state, revision=revision, held=held)
         if state == "healthy":
-            report.update(running=revision, runningHeld=held)
-        if report == self._report or self._farewell is not None:
+            said.update(running=revision, runningHeld=held)
+        if said == self._said or self._farewell is not None:
             return
-        self._report = report
-        present = {name: value for name, value in report.items() if value not in (None, "", [])}
-        text = json.dumps(present)
-        newest = Report(text.encode(), self._put(self.key, text), pressing=state != "healthy")
-        if self._registration:
-            self._registration.replace(newest)
+        self._said = said
+        is_first = not self._registration
+        if self._check:
+            self._check.tell(said, store)
         else:
-            self._registration = self._register(self.key, newest)
+            self._publish(said)
+        if is_first:
             self._remove_if_closed()
-        if newest.pressing:
+        if state != "healthy" and self._registration:
             self._registration.await_put()
 
     def is_refusing_all(self) -> bool:
         """Report whether the consumer refuses its keys, and has never worked with others."""
-        return self._report.get("state") == "refused" and "runningHeld" not in self._report
+        return self._said.get("state") == "refused" and "runningHeld" not in self._said
+
+    def stop_checks(self) -> None:
+        if self._check:
+            self._check.stop()
 
     def close(self, farewell: str) -> None:
         """Remove the report. The first call decides whether rollouts see a crash."""
         if self._farewell is None:
             self._farewell = farewell
+        self.stop_checks()
         self._remove_if_closed()
+
+    def _publish(self, report: dict[str, object]) -> None:
+        if report == self._published or self._farewell is not None:
+            return
+        self._published = report
+        present = {name: value for name, value in report.items() if value not in (None, "", [])}
+        text = json.dumps(present)
+        pressing = report["state"] != "healthy"
+        newest = Report(text.encode(), self._put(self.key, text), pressing)
+        if self._registration:
+            self._registration.replace(newest)
+        else:
+            self._registration = self._register(self.key, newest)
 
     def _remove_if_closed(self) -> None:
         if self._registration and self._farewell is not None:
