@@ -213,6 +213,11 @@ export interface Config<T = any> {
   /** The last value that the program has accepted. Read it once for each piece of work. */
   readonly current: T;
   /**
+   * Ends the health checks, so that a drain is not taken for sickness. Updates continue until
+   * `close`. In Node.js, a SIGTERM that your program handles has the same effect.
+   */
+  stopping(): void;
+  /**
    * Stops following, and waits up to 3 seconds to tell rollouts. With `failed`, they see a crash.
    * By default, process.exitCode decides that.
    */
@@ -383,7 +388,26 @@ export interface WatchOptions extends Abortable {
   onRetry?: (error: FencekvError) => void;
 }
 
-export interface FollowOptions extends Omit<WatchOptions, "after" | "storeId"> {
+export interface HealthOptions {
+  /**
+   * Says whether your program works, so that a rollout undoes a change that breaks it. It runs
+   * every 5 seconds once you have accepted values, and never overlaps itself. It fails if it
+   * throws, rejects, or returns false or a Response that isn't ok. It also fails after 3 seconds,
+   * and the signal aborts when its result no longer counts.
+   *
+   * New values are healthy only once it has passed. After that, three failures in a row are
+   * reported as a refusal, until it passes twice in a row. The check only reports. With it, a
+   * follower is a consumer even without `report`.
+   */
+  health?: (signal: AbortSignal) => unknown;
+  /**
+   * How long `health` may fail after a start or new values, before that is a refusal. The default,
+   * also for 0, is 60,000.
+   */
+  healthyWithinMs?: number;
+}
+
+export interface FollowOptions extends Omit<WatchOptions, "after" | "storeId">, HealthOptions {
   /**
    * Keys that expire stay if an outage, a restore or a new cluster has removed them, with `missing`
    * set, until they are back or 10 seconds have passed. This reads one key every 1.5 seconds.
@@ -399,7 +423,7 @@ export interface FollowOptions extends Omit<WatchOptions, "after" | "storeId"> {
   name?: string;
 }
 
-export interface ConfigOptions<T = any> {
+export interface ConfigOptions<T = any> extends HealthOptions {
   /**
    * Gets each document, and returns the value for `current`. With nothing or true, that is the
    * document. An exception or false refuses it, and undoes its rollout.

@@ -15,6 +15,7 @@ import { encode, jsonOf, latin1, pathOf, post, randomId, storeIdOf } from "./lib
 import { textOf } from "./lib/encoding.js";
 import { checkNoOptions, errorOf, invalid, LockLostError } from "./lib/errors.js";
 import { Follower } from "./lib/follow.js";
+import { healthOptionsOf } from "./lib/healthcheck.js";
 import { cleanupSignal, Lock } from "./lib/lock.js";
 import { Nodes } from "./lib/nodes.js";
 import { registeredKey, Registration } from "./lib/register.js";
@@ -210,15 +211,18 @@ export class Client {
     }
   }
 
-  async *follow({ prefix, keepLeased, report, name, signal, onRetry, ...unknown } = {}) {
+  async *follow({ prefix, keepLeased, report, name, signal, onRetry, ...others } = {}) {
+    const { health, healthyWithinMs, ...unknown } = others;
     checkNoOptions(unknown);
+    const healthOptions = healthOptionsOf(health, healthyWithinMs);
+    if (healthOptions && report === undefined) report = () => {};
     const follower = new Follower(this, { prefix, keepLeased, signal, onRetry });
     if (report === undefined) {
       yield* follower.trees();
       return;
     }
     if (typeof report !== "function") throw invalid("report is no function.\nPass one.");
-    const reporter = await this.#reporter([prefix], name);
+    const reporter = await this.#reporter([prefix], name, healthOptions);
     yield* consume(this.#nodes, follower, reporter, { prefix, use: report, signal, onRetry });
   }
 
@@ -319,7 +323,7 @@ export class Client {
     return jsonOf(await this.#nodes.read({ path, query, signal }));
   }
 
-  async #reporter(prefixes, name, onError) {
+  async #reporter(prefixes, name, health, onError) {
     const key = `rollouts/${prefixes.at(-1)}@consumers/${await randomId()}`;
     for (const prefix of prefixes) {
       if (prefix?.endsWith("/") && !key.startsWith(prefix)) continue;
@@ -331,6 +335,7 @@ export class Client {
     return new Reporter(key, {
       name: String(name || (await defaultHolder())),
       prefixes,
+      health,
       put: (value) => ttlRequest(key, encode(value), fields),
       register: (put) => new Registration(this.#nodes, this.#reportTurns, key, put, options),
     });

@@ -6,6 +6,8 @@ import { CheckRetries } from "./checkretries.js";
 import { parseDocument } from "./document.js";
 import { checkNoOptions, invalid } from "./errors.js";
 import { isOrderlyExit } from "./exit.js";
+import { healthOptionsOf } from "./healthcheck.js";
+import { valuesOfDocument } from "./mask.js";
 import { identityOf, Offers } from "./offers.js";
 import { FAILED, STOPPED, reasonFor } from "./report.js";
 import { process } from "./runtime.js";
@@ -37,7 +39,7 @@ export class Config {
     const { optional, name, cache, onError, signal } = (config.#options = checked(layers, options));
     config.#cache = cache && (await CacheFile.at(cache, layers, nodes.urls));
     config.#retries = new CheckRetries(config.#options.retryCheckForMs);
-    config.#reporter = await newReporter(layers, name, onError);
+    config.#reporter = await newReporter(layers, name, config.#options.health, onError);
     const lists = { layer: layers, optional, consumer: [config.#reporter.key] };
     config.#offers = new Offers(nodes, lists, config.#closed.signal);
     onAbort(config.#closed.signal, onAbort(signal, () => config.close()));
@@ -55,6 +57,10 @@ export class Config {
 
   get current() {
     return this.#current.value;
+  }
+
+  stopping() {
+    this.#reporter.stopping();
   }
 
   async close({ failed = !isOrderlyExit(process?.exitCode) } = {}) {
@@ -177,6 +183,7 @@ export class Config {
     const { check } = this.#options;
     const { document } = parseDocument(response);
     this.#closed.signal.throwIfAborted();
+    this.#reporter.mask?.add(valuesOfDocument(document));
     const result = await check?.(document);
     this.#closed.signal.throwIfAborted();
     if (result === false) throw new Error("check has returned false");
@@ -196,6 +203,7 @@ export class Config {
       this.#current = previous;
       throw error;
     }
+    this.#reporter.mask?.accept();
   }
 
   /** @param {string} state @param {ConfigOffer} offer @param {string} [reason] */
@@ -207,7 +215,7 @@ export class Config {
     if (reset || state === "healthy") this.#failed = undefined;
     if (state === "refused") this.#failed ??= revision;
     const tried = state !== "healthy" && { tried: { revision, held } };
-    const fields = { revision, held, reason, failed: this.#failed, ...reset, ...tried };
+    const fields = { store, revision, held, reason, failed: this.#failed, ...reset, ...tried };
     return this.#reporter.send(state, fields);
   }
 
@@ -250,7 +258,7 @@ export class Config {
 /** @param {string[]} layers @param {any} options */
 function checked(layers, options) {
   const { optional = [], name, cache, check, onChange, onError, signal, ...more } = options;
-  const { retryCheckForMs = 0, strictCache = false, ...unknown } = more;
+  const { retryCheckForMs = 0, strictCache = false, health, healthyWithinMs, ...unknown } = more;
   checkNoOptions(unknown);
   if (typeof retryCheckForMs !== "number" || !(retryCheckForMs >= 0)) {
     throw invalid("retryCheckForMs is no time.\nPass milliseconds, such as 30_000.");
@@ -266,6 +274,7 @@ function checked(layers, options) {
     if (value && typeof value !== "function") throw invalid(`${option} is no function.\nPass one.`);
   }
   if (cache && typeof cache !== "string") throw invalid("cache is no string.\nPass a file's name.");
-  const checking = { check, retryCheckForMs, onChange, onError };
+  const checking =
+    { check, retryCheckForMs, onChange, onError, health: healthOptionsOf(health, healthyWithinMs) };
   return { layers, optional: [optional].flat(), name, cache, strictCache, signal, ...checking };
 }

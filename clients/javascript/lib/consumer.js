@@ -1,7 +1,7 @@
 // A follower that reports to rollouts, and takes part in their stages. The store decides all.
 
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
-import { jsonOf } from "./encoding.js";
+import { bytesOf, jsonOf } from "./encoding.js";
 import { STOPPED, reasonFor } from "./report.js";
 import { backoff, Deadline, onAbort, sleep } from "./time.js";
 import { PATIENT } from "./traffic.js";
@@ -28,11 +28,14 @@ export async function* consume(nodes, follower, reporter, { prefix, use, signal,
       const isNew = state !== shown;
       if (isNew) {
         shown = state;
-        await reporter.send("trying", { revision, held });
+        await reporter.send("trying", { store: storeId, revision, held });
         if (signal?.aborted) break;
+        reporter.mask?.add(keys.map(valueOfKey));
         reason = await refusalOf(use, view.tree);
+        if (!reason) reporter.mask?.accept();
       }
-      await reporter.send(reason ? "refused" : "healthy", { revision, held, reason });
+      const fields = { store: storeId, revision, held, reason };
+      await reporter.send(reason ? "refused" : "healthy", fields);
       if (isNew && !reason) yield view.tree;
     }
   } finally {
@@ -40,6 +43,11 @@ export async function* consume(nodes, follower, reporter, { prefix, use, signal,
     admission.close();
     await reporter.close("");
   }
+}
+
+/** @param {any} entry @returns {import("./mask.js").NamedValue} */
+function valueOfKey(entry) {
+  return { path: entry.key, name: entry.key, text: new TextDecoder().decode(bytesOf(entry)) };
 }
 
 async function refusalOf(use, tree) {

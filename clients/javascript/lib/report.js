@@ -1,7 +1,10 @@
 // What a consumer tells rollouts about itself.
 
+/* eslint-disable no-dupe-class-members */ // it takes all private methods for one
 import { errorOf } from "./errors.js";
 import { isOrderlyExit, onExit } from "./exit.js";
+import { HealthCheck } from "./healthcheck.js";
+import { ValueMask } from "./mask.js";
 import { isRefusal, Registration } from "./register.js";
 
 // Farewells. Without one, a consumer counts as crashed, but that may have been a deployment.
@@ -9,38 +12,74 @@ export const STOPPED = "the consumer has stopped";
 export const FAILED = "the consumer has failed";
 
 const MAX_FIELDS = 5; // in a reason
+const SICK_PREFIX = "fails its health check: ";
 
 // Keeps the newest report in a registered key. `put` builds the request that stores a value.
 export class Reporter {
   #put;
   #register;
   #registration;
-  #report;
+  #said; // the program's latest statement about its values
+  #check; // undefined without a health check
+  #report; // made of those two
   #firstFarewell; // of close; empty for none
   #closed;
   #forgetExit;
+  /** @type {ValueMask | undefined} only a health check needs one */
+  mask;
   hasValues = false; // the program has accepted some, perhaps from its cache
 
-  constructor(key, { name, prefixes, put, register }) {
+  constructor(key, { name, prefixes, put, register, health }) {
     this.key = key;
     this.#put = put;
     this.#register = register;
     this.#report = { name, prefixes, stages: true, startedMs: Date.now(), running: 0 };
+    if (!health) return;
+    this.#check = new HealthCheck(health, () => this.#publish(this.#compose()));
+    this.mask = new ValueMask();
   }
 
   // Waits a moment for the store unless all is well, so that a crash counts against the revision.
   // Further fields stay in later reports, apart from the reason.
-  async send(state, { revision, held: changes, ...fields }) {
-    const held = changes.length > 0 ? changes : undefined;
-    const running = state === "healthy" && { running: revision, runningHeld: held };
-    const report =
-      { ...this.#report, state, revision, held, reason: undefined, ...fields, ...running };
-    if (this.#closed || JSON.stringify(report) === JSON.stringify(this.#report)) return;
-    this.#report = report;
+  async send(state, { store, revision, held: changes, reason = undefined, ...fields }) {
+    if (this.#closed) return;
+    const isSameStore = store === this.#said?.store;
+    this.#said = { state, store, revision, held: changes.length > 0 ? changes : undefined, reason };
     this.hasValues ||= state === "healthy";
+    this.#check?.note(state);
+    const isNew = this.#publish(this.#compose(fields, isSameStore));
+    if (isNew && state !== "healthy") await Registration.awaitPut(this.#registration);
+  }
+
+  // Ends the health checks, so that a drain is not taken for sickness.
+  stopping() {
+    this.#check?.stop();
+  }
+
+  /**
+   * Makes a report of what the program says, and of its health check.
+   * @param {object} [fields] @param {boolean} [isSameStore] as that of the last report
+   */
+  #compose(fields = {}, isSameStore = true) {
+    const { state: said, revision, held, reason } = this.#said;
+    const { state, isSick } = this.#check?.combine(said) ?? { state: said, isSick: false };
+    const running = state === "healthy" && { running: revision, runningHeld: held };
+    const report = { ...this.#report, state, revision, held, reason, ...fields, ...running };
+    if (!this.#check) return report;
+    if (isSick) report.reason = SICK_PREFIX + this.mask?.hide(this.#check.failure);
+    // Only here is it known whether the program has got over its failure.
+    const failed = firstFailure(isSameStore ? this.#report.failed : undefined, state, revision);
+    return { ...report, failed, hasCheck: true, sick: isSick || undefined };
+  }
+
+  /** Stores a report in the background, and returns true, unless it says nothing new. */
+  #publish(report) {
+    if (this.#closed || JSON.stringify(report) === JSON.stringify(this.#report)) return false;
+    this.#report = report;
     const text = JSON.stringify(report);
-    const pressing = state !== "healthy";
-    const put = { ...this.#put(text), report: { text, pressing, renews: state === "trying" } };
+    const pressing = report.state !== "healthy";
+    const renews = this.#said.state === "trying";
+    const put = { ...this.#put(text), report: { text, pressing, renews } };
     if (this.#registration) {
       Registration.replace(this.#registration, put);
     } else {
@@ -50,10 +89,11 @@ export class Reporter {
         Registration.removeAtExit(this.#registration, farewell);
       });
     }
-    if (pressing) await Registration.awaitPut(this.#registration);
+    return true;
   }
 
   close(farewell) {
+    this.stopping();
     this.#firstFarewell ??= farewell;
     this.#closed ??= !this.#registration ||
       Registration.closeWith(this.#registration, this.#farewell(farewell))
@@ -66,6 +106,15 @@ export class Reporter {
     if (latest === FAILED || (this.#report.reason && !this.hasValues)) return FAILED;
     return (this.#firstFarewell ?? latest) || undefined;
   }
+}
+
+/**
+ * Returns the first revision that was refused since the consumer was healthy, after a new report.
+ * @param {number | undefined} failed @param {string} state @param {number} revision
+ */
+function firstFailure(failed, state, revision) {
+  if (state === "healthy") return undefined;
+  return state === "refused" ? Math.min(failed ?? revision, revision) : failed;
 }
 
 /**

@@ -83,6 +83,14 @@ async function fakeFetch(url, { method, headers, body }) {
   return new Response(reply.status === 304 ? null : new ReadableStream({ pull }), reply);
 }
 
+// It ignores its signal, like a function that hangs.
+async function checkHealth() {
+  tell({ check: true });
+  const { afterMs, fault, body } = hear();
+  await sleep(afterMs);
+  if (fault) throw new Error(body);
+}
+
 const { Client } = await import(pathToFileURL(process.argv[2]).href);
 const calls = {
   get: (kv) => kv.get("k"),
@@ -104,6 +112,18 @@ const calls = {
   async follow(kv, { forMs }) {
     const config = await kv.config("k/", { name: "adapter", onError() {} });
     await sleep(forMs);
+    await config.close();
+  },
+  async health(kv, { forMs, withinMs, stoppingMs }) {
+    const config = await kv.config("k/", {
+      name: "adapter", onError() {}, check: ({ bad }) => !bad,
+      health: checkHealth, healthyWithinMs: withinMs,
+    });
+    if (stoppingMs > 0) {
+      await sleep(stoppingMs);
+      config.stopping();
+    }
+    await sleep(forMs - stoppingMs);
     await config.close();
   },
   async register(kv, { forMs }) {

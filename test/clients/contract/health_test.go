@@ -18,8 +18,6 @@ import (
 
 // lacksHealthCheck names the tests of the clients that have no health check yet.
 var lacksHealthCheck = []string{
-	"TestJavaScript", "TestJavaScriptInOneFile",
-
 	"TestJava",
 }
 

@@ -14,6 +14,7 @@ import connections from "./connections.js";
 import documents from "./document.js";
 import { gates, isNode } from "./driver.js";
 import endpoints from "./endpoints.js";
+import health from "./health.js";
 import history from "./history.js";
 import locks from "./locks.js";
 import register from "./register.js";
@@ -42,6 +43,7 @@ if (versions.deno) {
 const stories = Object.entries({
   ...cluster, ...endpoints, ...requests, ...stores, ...history, ...documents, ...watches,
   ...conditions,
+  ...health,
   ...connections,
   ...config, ...register, ...busy, ...locks,
 });

@@ -1,0 +1,148 @@
+// Runs the health check of a consumer. health.js has its rules.
+
+/* eslint-disable no-dupe-class-members */ // it takes all private methods for one
+import { invalid } from "./errors.js";
+import { HealthState } from "./health.js";
+import { onSigterm } from "./sigterm.js";
+import { pauseSince, startTimer, until } from "./time.js";
+
+const DEFAULT_HEALTHY_WITHIN_MS = 60_000;
+const HEALTH_SLICE_MS = 100; // a blocked event loop could hide in one long wait
+
+/** @typedef {{health: (signal: AbortSignal) => unknown, withinMs: number}} HealthOptions */
+
+/**
+ * Checks the options of a config or a follower. Returns nothing if they ask for no check.
+ * @param {any} health @param {unknown} withinMs @returns {HealthOptions | undefined}
+ */
+export function healthOptionsOf(health, withinMs = DEFAULT_HEALTHY_WITHIN_MS) {
+  if (typeof withinMs !== "number" || !(withinMs >= 0)) {
+    throw invalid("healthyWithinMs is no time.\nPass milliseconds, such as 120_000.");
+  }
+  if (health === undefined) return undefined;
+  if (typeof health !== "function") throw invalid("health is no function.\nPass one.");
+  return { health, withinMs: withinMs || DEFAULT_HEALTHY_WITHIN_MS };
+}
+
+export class HealthCheck {
+  #health;
+  #state;
+  #onPhase;
+  #forgetSigterm;
+  /** @type {AbortController | undefined} of the call whose result will count */
+  #call;
+  #cancelTimer = () => {};
+  #timerAt = Infinity;
+
+  /**
+   * @param {HealthOptions} options
+   * @param {() => void} onPhase is called when a result or the time has changed the phase
+   */
+  constructor({ health, withinMs }, onPhase) {
+    this.#health = health;
+    this.#state = new HealthState(withinMs);
+    this.#onPhase = onPhase;
+    this.#forgetSigterm = onSigterm(() => this.stop());
+  }
+
+  get failure() {
+    return this.#state.failure;
+  }
+
+  /**
+   * Returns the state to report for the one that the program says. A refusal of values wins.
+   * @param {string} said
+   */
+  combine(said) {
+    const { phase } = this.#state;
+    if (said !== "healthy" || phase === "well") return { state: said, isSick: false };
+    return { state: phase === "sick" ? "refused" : "trying", isSick: phase === "sick" };
+  }
+
+  /** Takes the state that the program says. @param {string} said */
+  note(said) {
+    if (said === "trying") this.#handle(() => this.#state.change());
+    if (said === "healthy" && this.#state.phase === "changing") {
+      this.#handle(() => this.#state.accept(performance.now()));
+    }
+  }
+
+  stop() {
+    this.#forgetSigterm();
+    this.#handle(() => this.#state.stop());
+  }
+
+  /** Handles a result or a timer, and reports a new phase. @param {() => void} event */
+  #handleAndReport(event) {
+    const before = this.#state.phase;
+    this.#handle(event);
+    if (this.#state.phase !== before) this.#onPhase();
+  }
+
+  /** Applies an event, sets the timer, and aborts and begins calls. @param {() => void} event */
+  #handle(event) {
+    this.#state.postpone(pauseSince(this.#timerAt));
+    event();
+    const begins = this.#state.advance(performance.now());
+    this.#setTimer();
+    // The program's code comes last, because it may block or close the consumer.
+    if (begins || this.#state.call !== "current") this.#call?.abort();
+    if (begins) this.#run();
+  }
+
+  #setTimer() {
+    const { wakeAt, hasTimeLimit } = this.#state;
+    this.#cancelTimer();
+    this.#timerAt = Infinity;
+    if (wakeAt === Infinity) return;
+    const ms = hasTimeLimit ? Math.min(until(wakeAt), HEALTH_SLICE_MS) : until(wakeAt);
+    this.#timerAt = performance.now() + ms;
+    this.#cancelTimer = startTimer(() => this.#handleAndReport(() => {}), ms, { unref: true });
+  }
+
+  async #run() {
+    this.#call = new AbortController();
+    const failure = await callHealth(this.#health, this.#call.signal);
+    this.#call = undefined; // an abort could break a connection that the call has left in a pool
+    this.#handleAndReport(() => this.#state.returned(failure));
+  }
+}
+
+/**
+ * Returns why the check has failed, or "" for a pass. It never throws, because a bad value must not
+ * end every instance at once.
+ * @param {HealthOptions["health"]} health @param {AbortSignal} signal @returns {Promise<string>}
+ */
+async function callHealth(health, signal) {
+  try {
+    const result = /** @type {any} */ (await health(signal));
+    if (result === false) return "it has returned false";
+    if (typeof result?.ok !== "boolean") return "";
+    discardBody(result);
+    if (result.ok) return "";
+    return Number.isInteger(result.status) ? `status ${result.status}` : "its result is not ok";
+  } catch (error) {
+    return messageOf(error) || "no reason given";
+  }
+}
+
+/** An unread body would hold its connection. @param {any} response */
+async function discardBody(response) {
+  try {
+    await response.body.cancel();
+  } catch {
+    // There is none, or the program has read it.
+  }
+}
+
+/** @param {any} thrown @returns {string} */
+function messageOf(thrown) {
+  try {
+    if (typeof thrown !== "object") return String(thrown ?? "");
+    // The message of fetch is always the same, and its cause says what has happened.
+    const texts = [thrown, thrown.cause].map((each) => each?.message || each?.code || each?.name);
+    return texts.filter(Boolean).join(": ");
+  } catch {
+    return ""; // it is null, or has no text
+  }
+}
