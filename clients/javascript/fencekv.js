@@ -8,6 +8,7 @@
 // fencekv.d.ts describes every method. This file turns them into requests, and lib/ does the rest.
 
 import { checkOptionsOrIndex, checkRollbackTarget, checkWriteOptions } from "./lib/conditions.js";
+import { checkNotEmpty } from "./lib/conditions.js";
 import { Config } from "./lib/config.js";
 import { consume } from "./lib/consumer.js";
 import { documentsOf, parseDocument } from "./lib/document.js";
@@ -63,6 +64,7 @@ export class Client {
   }
 
   async get(key, { signal, ...query } = {}) {
+    checkNotEmpty({ revision: query.revision, version: query.version });
     const { headers, bytes } = await this.#nodes.read({ path: pathOf("kv", key), query, signal });
     return {
       bytes,
@@ -93,6 +95,7 @@ export class Client {
   }
 
   async list(options) {
+    checkNotEmpty({ revision: options?.revision });
     return this.read("/v1/kv", options);
   }
 
@@ -111,6 +114,7 @@ export class Client {
   }
 
   async diff({ signal, ...options } = {}) {
+    checkNotEmpty({ from: options.from, to: options.to });
     const keys = [];
     for (let query = { limit: 1000, ...options }, { storeId } = this; ; ) {
       const answer = await this.#nodes.read({ path: "/v1/diff", query, storeId, signal });
@@ -191,6 +195,7 @@ export class Client {
   async *watch({ prefix, after, signal, onRetry, ...others } = {}) {
     const { storeId = after > 0 ? this.storeId : undefined, ...unknown } = others;
     checkNoOptions(unknown);
+    checkNotEmpty({ after });
     const source = { storeId, traffic: others[TRAFFIC] };
     let failures = 0;
     while (!signal?.aborted) {
@@ -275,6 +280,7 @@ export class Client {
   async revoke(resource, options = {}, ...extra) {
     checkOptionsOrIndex(options, extra);
     const { token, ...others } = options;
+    checkNotEmpty({ token });
     return this.#write({ ...post(pathOf("revoke", resource)), query: { token } }, others);
   }
 
@@ -364,6 +370,7 @@ export class Client {
     const { token, ifRevision, reason, contentType, ...others } = options;
     const { requestId, requestBase, signal, ...unknown } = others;
     checkNoOptions(unknown);
+    checkNotEmpty({ token, ifRevision });
     const headers = {
       "Fence-Token": token,
       "If-Match": ifRevision === undefined ? undefined : `"${ifRevision}"`,

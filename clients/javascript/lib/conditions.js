@@ -43,6 +43,16 @@ export function checkWriteOptions(options, extra) {
   }
 }
 
+/**
+ * Refuses empty text, such as that of an unset variable. Headers and queries would leave it out.
+ * @param {Record<string, unknown>} fields tokens or revisions, by the names of their options
+ */
+export function checkNotEmpty(fields) {
+  for (const [name, value] of Object.entries(fields)) {
+    if (value === "") throw invalid(`${name} is empty text.\nPass a number, or leave it out.`);
+  }
+}
+
 /** Without a target, a rollback undoes the last change. @param {unknown} target */
 export function checkRollbackTarget(target) {
   if (isAbsent(target)) return;
@@ -63,6 +73,7 @@ export function checkField(name, value) {
   const isCondition = mayBeNull || /^if[A-Z]/.test(name);
   const isLeftOut = given === undefined || (mayBeNull && given === null);
   if (!isCondition || isLeftOut) return value;
+  checkNotEmpty({ [name]: value });
   if ((JSON.stringify(value) ?? "null") !== "null") return value;
   const shown = typeof given === "function" ? "a function" : String(given);
   throw invalid(`${name} is ${shown}.\nGive it a valid value, or leave it out.`);

@@ -59,6 +59,22 @@ export default {
         (ifToken) => kv.acquire(key, { ttlMs: 1000, ifToken }),
       ],
       [
+        [""],
+        (token) => kv.put(key, "v", { token }),
+        (token) => kv.putWithTtl(key, "v", { ttlMs: 1000, token }),
+        (token) => kv.delete(key, { token }),
+        (token) => kv.revoke(lock.resource, { token }),
+        (token) => kv.touch(lock.resource, { token }),
+        (ifRevision) => kv.put(key, "v", { ifRevision }),
+        (to) => kv.rollback(resource, { to }),
+        (ifToken) => kv.acquire(key, { ttlMs: 1000, ifToken }),
+        (revision) => kv.get(key, { revision }),
+        (version) => kv.get(key, { version }),
+        (revision) => kv.list({ revision }),
+        (to) => kv.diff({ from: 1, to }),
+        (after) => kv.watch({ after }).next(),
+      ],
+      [
         [[]],
         (token) => kv.put(key, "v", { token }),
         (token) => kv.putWithTtl(key, "v", { ttlMs: 1000, token }),
@@ -81,7 +97,7 @@ export default {
     const kv = /** @type {any} */ (rest.kv);
     const [resource, key] = [`${name}/`, `${name}/k`];
     for (const absent of [0, false, ""]) await kv.put(key, "old", absent);
-    for (const token of [null, false, ""]) await kv.put(key, "old", { token }, 7);
+    for (const token of [null, false]) await kv.put(key, "old", { token }, 7);
     for (const target of [null, false, { to: null, only: null, tokens: null }]) {
       await kv.txn({ resource, tokens: null, ops: [{ op: "put", key, value: "new" }] });
       await kv.rollback(resource, target);
