@@ -83,7 +83,7 @@ the others. See docs/setup/people.md for an issuer with groups.`,
 			var changes []tree.Change
 			var untried []wire.Issuer
 			var secrets secretPlan
-			var warnings []string
+			var warnings, unlisted []string
 			var invalid error // only a dry run relies on it, because the nodes may be of another release
 			asks := prune && !dry && !a.Flags.Yes
 			err = a.changeAccess(cmd.Context(), func(now *accessNow) (*wire.AccessChange, error) {
@@ -94,6 +94,9 @@ the others. See docs/setup/people.md for an issuer with groups.`,
 					return nil, err
 				}
 				secrets, warnings = planSecrets(now, want, issuers, secretsDir), now.endedLogins(change)
+				if !prune {
+					unlisted = noteUnlisted(now, file, me)
+				}
 				changes = slices.Concat(changes, tree.Compare(issuerTree(now.Issuers), issuerTree(issuers), true), secrets.changes())
 				if len(changes) == 0 {
 					return nil, nil
@@ -139,6 +142,7 @@ the others. See docs/setup/people.md for an issuer with groups.`,
 					return err
 				}
 			}
+			cli.NoteLines(a.App, unlisted)
 			for _, name := range secrets.without {
 				cli.Notef(a.App, "%s has no secret or mapping, and gets no secret because it is not new. If it needs one, run: %s\n", name, secretCommand(name))
 			}
