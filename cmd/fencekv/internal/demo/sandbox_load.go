@@ -65,6 +65,9 @@ func (s *sandbox) load(ctx context.Context, files []loadedFile) error {
 		args, advice := []string{"--", file.path, file.prefix}, " If it needs flags, load a target that has them."
 		if file.isTarget {
 			args, advice = []string{"--rollout=false", "--yes", "--", file.path}, ""
+			if s.data != s.scratch {
+				advice = " To replace a hotfix in the kept data, start without --load, and use fencekv apply."
+			}
 		}
 		apply := s.ownCommand(s.clientEnviron(), append([]string{"apply", "--in-parts", "--timeout=1m"}, args...)...)
 		apply.Stderr = term.HandOver(s.app.Stderr)

@@ -94,27 +94,41 @@ func (r *reader) complete() error {
 	if err := r.resolvePaths(); err != nil {
 		return err
 	}
-	info, err := os.Stat(r.Source)
-	isDir := r.Source != "-" && err == nil && info.IsDir()
-	if isDir && r.lines["files"] == 0 {
-		return r.errorAt("source", errors.New("source is a directory, so say how to read it. Add one of these lines:\n"+
-			"  files: sections  # the keys of web.yaml go under web/\n"+
-			"  files: merged    # the keys of all files go side by side\n"+
-			"  files: values    # each file is the value of one key"))
+	if err := r.checkDirectories(); err != nil || treefile.IsDir(r.Source) {
+		return err
 	}
-	misplaced, meant := []string{"files", "keep-newline"}, "directory"
-	if isDir {
+	return r.checkFormat()
+}
+
+// checkDirectories checks the keys that are only for a directory, or only for a single file.
+func (r *reader) checkDirectories() error {
+	isDir := treefile.IsDir(r.Source)
+	hasFolder := r.Files.TargetVersion >= 2 && slices.ContainsFunc(r.Files.Overrides, treefile.IsDir)
+	const howToRead = ", so say how to read it. Add one of these lines:\n" +
+		"  files: sections  # the keys of web.yaml go under web/\n" +
+		"  files: merged    # the keys of all files go side by side\n" +
+		"  files: values    # each file is the value of one key"
+	switch {
+	case r.lines["files"] != 0:
+	case isDir:
+		return r.errorAt("source", errors.New("source is a directory"+howToRead))
+	case hasFolder:
+		return r.errorAt("override", errors.New("override has a directory"+howToRead))
+	}
+	var misplaced []string
+	meant := "directory"
+	switch {
+	case isDir:
 		misplaced, meant = []string{"format", "document", "from"}, "single file"
+	case !hasFolder:
+		misplaced = []string{"files", "keep-newline"}
 	}
 	for _, name := range misplaced {
 		if r.lines[name] != 0 {
 			return r.errorAt(name, fmt.Errorf("%s is only for a source that is a %s\nRemove this line", name, meant))
 		}
 	}
-	if isDir {
-		return nil
-	}
-	return r.checkFormat()
+	return nil
 }
 
 // checkFormat checks the keys that depend on the format of a single file, so that an error has their line.

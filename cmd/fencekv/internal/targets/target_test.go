@@ -77,9 +77,12 @@ func TestMistakes(t *testing.T) {
 		start + "source: bad\nfiles: merged":     "bad/deep/.env does not lead",
 		start + "source: git":                    "leads into .git",
 		"fencekvTarget: 3":                       "t:1: fencekvTarget must be 1 or 2",
-		"fencekv-target: 1":                      "Did you mean fencekvTarget?",
-		"fencekvTarget: 1\nprefix: app":          "t:2: prefix \"app\" must end in a slash",
-		"fencekvTarget: 1\nprefix: ${ENV}/":      "t:2: a target has no variables",
+
+		"fencekvTarget: 2\nprefix: app/\nsource: web.yaml\noverride: [good]": "t:4: override has a directory",
+
+		"fencekv-target: 1":                 "Did you mean fencekvTarget?",
+		"fencekvTarget: 1\nprefix: app":     "t:2: prefix \"app\" must end in a slash",
+		"fencekvTarget: 1\nprefix: ${ENV}/": "t:2: a target has no variables",
 	} {
 		if _, err := loadText(t, text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", text, err, want)

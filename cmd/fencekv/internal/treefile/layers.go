@@ -19,7 +19,7 @@ import (
 
 // Merge returns w with the files of --override on top, and without the keys of --exclude.
 func (w Tree) Merge(ctx context.Context, a *cli.App, prefix string, f *Flags) (Tree, error) {
-	if f.expandOverrides && !slices.ContainsFunc(f.Overrides, isEnvFile) {
+	if f.expandOverrides && !slices.ContainsFunc(f.Overrides, f.mayHaveVariables) {
 		return w, fmt.Errorf("%s needs %s with a .env file\nOther formats have no variables. For the first file, use %s",
 			w.Wording.Name("expand-overrides"), w.Wording.Name("override"), w.Wording.set("expand", ""))
 	}
@@ -42,6 +42,7 @@ func (w Tree) Merge(ctx context.Context, a *cli.App, prefix string, f *Flags) (T
 		if err != nil {
 			return w, err
 		}
+		layer.Notes = slices.Concat(layer.Notes, w.warnOfFolder(layer, f), warnOfRootedFile(layer, layers))
 		layers = append(layers, layer)
 	}
 	layers[0] = w
@@ -49,11 +50,20 @@ func (w Tree) Merge(ctx context.Context, a *cli.App, prefix string, f *Flags) (T
 }
 
 // ofOverride returns f without the flags that describe the first file. The name of an override says its format.
+// Since version 2 of targets, a folder is read like the source.
 func (f Flags) ofOverride(path string) *Flags {
-	f.format, f.document, f.expand, f.files, f.keepNewline, f.from = "", 0, false, "", false, ""
+	f.format, f.document, f.from = "", 0, ""
+	if !f.isStrict() {
+		f.files, f.keepNewline = "", false
+	}
 	f.isOverride = true
-	f.expand = f.expandOverrides && isEnvFile(path)
+	f.expand = f.expandOverrides && f.mayHaveVariables(path)
 	return &f
+}
+
+// mayHaveVariables reports whether an override is a .env file, or a folder in which those are parsed.
+func (f *Flags) mayHaveVariables(path string) bool {
+	return isEnvFile(path) || f.isStrict() && f.parsesFiles() && IsDir(path)
 }
 
 // isEnvFile goes by the name if there is no such file, so that Load can say what is wrong.
@@ -130,25 +140,42 @@ func merge(layers []Tree, exclude trees.Patterns) Tree {
 	return w
 }
 
-// HasEmptyBase reports whether w was merged, and its first file has no keys.
-func (w Tree) HasEmptyBase() bool { return w.layers != nil && len(w.layers[0].Tree) == 0 }
+// HasEmptyBase reports whether w was merged, and its first file has no keys, perhaps by mistake.
+func (w Tree) HasEmptyBase() bool { return w.layers != nil && w.layers[0].isSuspiciouslyEmpty() }
+
+// isSuspiciouslyEmpty reports whether a layer has no keys, and doesn't say that it is meant so. In version 2, every
+// file without keys does, because a blank one is a mistake.
+func (w Tree) isSuspiciouslyEmpty() bool {
+	isOnPurpose := w.strict && w.format != ""
+	return len(w.Tree) == 0 && !isOnPurpose
+}
 
 // Compare returns the changes that turn the stored keys into those of w, the kinds to write with them, and all
 // notes for their review.
 func (w Tree) Compare(have *trees.Tree, prune bool) (changes []tree.Change, kinds tree.Kinds, notes []string) {
-	layers := w.layers
-	if layers == nil {
-		layers = []Tree{w}
+	layers := w.allLayers()
+	if w.layers == nil {
 		changes, kinds, notes = w.compare(have, prune)
 	} else {
 		changes, kinds, notes = w.compareLayers(have, prune)
 	}
 	for _, layer := range layers { // often the program that should have written it has failed
-		if len(layer.Tree) == 0 && (len(changes) == 0 || len(layers) > 1) {
+		if layer.isSuspiciouslyEmpty() && (len(changes) == 0 || len(layers) > 1) {
 			notes = append(notes, layer.name+": warning: contains no keys")
 		}
 	}
+	if prune {
+		notes = append(notes, w.warnOfReplacements(have, changes)...)
+	}
 	return changes, kinds, notes
+}
+
+// allLayers returns the source, and then its overrides.
+func (w Tree) allLayers() []Tree {
+	if w.layers == nil {
+		return []Tree{w}
+	}
+	return w.layers
 }
 
 // compareLayers compares each key by the rules of the layer that it comes from, because formats differ in what
@@ -216,7 +243,11 @@ func (w Tree) unmatched(have *trees.Tree) []string {
 
 // CheckPrune refuses to delete keys while a pattern of --exclude matches none, because it may be a typo for one of
 // them. It also refuses if an override from standard input is empty, because the program before the pipe may have failed.
+// For a target of version 2, it refuses a file that replaces all stored keys.
 func (w Tree) CheckPrune(have *trees.Tree, changes []tree.Change) error {
+	if err := w.checkReplacements(have, changes); err != nil {
+		return err
+	}
 	unmatched := w.unmatched(have)
 	i := slices.IndexFunc(changes, func(c tree.Change) bool { return c.Kind == tree.Delete })
 	if i >= 0 && slices.IndexFunc(w.layers, func(l Tree) bool { return l.name == textfile.Stdin && len(l.Tree) == 0 }) > 0 {

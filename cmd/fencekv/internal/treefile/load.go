@@ -26,7 +26,7 @@ func loadPath(a *cli.App, path, prefix string, f *Flags) (Tree, error) {
 		return Tree{}, fmt.Errorf("%s is a directory, but --format and --document are for one file\nTo parse the files in it, use --files sections or --files merged", path)
 	case isDir:
 		return loadDir(a, path, f)
-	case f.files != "" && (err == nil || path == "-"):
+	case f.files != "" && f.Target == "" && (err == nil || path == "-"):
 		return Tree{}, fmt.Errorf("--files is for a directory, and %s is none", path)
 	}
 	return loadFile(a, path, prefix, f)
@@ -54,6 +54,11 @@ func loadDir(a *cli.App, path string, f *Flags) (t Tree, err error) {
 	t.Tree, t.Kinds, err = tree.Reader{Files: files, Expand: f.expand, Progress: progress}.LoadKinds(path)
 	if err := findPlan(t.Tree); err != nil {
 		return Tree{}, err
+	}
+	if f.parsesFiles() && err == nil {
+		if err := t.inspectParsed(path, files); err != nil {
+			return Tree{}, err
+		}
 	}
 	t.encrypted = findEncrypted(path, files, t.Tree, mistakesIn(err))
 	if f.files != "" {
@@ -113,6 +118,9 @@ func loadFile(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 		format = tree.JSON // the parser of YAML refuses some of it, such as "\ud83d\ude00"
 	}
 	t.format, t.untyped = format, !hasTypes(format)
+	if path != "-" && isBlank(text) { // standard input has its own rules
+		t.blank = []string{name}
+	}
 	reader := tree.Reader{Document: f.document, Expand: f.expand, Large: f.InParts, MaxEntries: f.MaxEntries(), Progress: progress}
 	if t.Tree, t.Kinds, err = reader.ParseKinds(name, format, text); errors.Is(err, tree.ErrFormat) {
 		err = fmt.Errorf("--format %w, or consul or etcd for an export", err)

@@ -35,6 +35,12 @@ type Tree struct {
 	meanings  []otherMeaning
 	encrypted []encryptedFile
 
+	// These are for the result of Load.
+	isLoaded bool
+	strict   bool         // the rules of version 2 apply
+	blank    []string     // the parsed files with only white space
+	sections []parsedFile // the files of a directory that are sections
+
 	Origin string // the prefix that the keys were read from; empty for files
 
 	// These are for the result of Merge.
@@ -108,6 +114,7 @@ func load(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 	}
 	t, err = loadPath(a, path, prefix, f)
 	t.RecordKinds, t.Wording = f.recordKinds, f.wording()
+	t.isLoaded, t.strict = true, f.isStrict()
 	if t.name = path; path == "-" {
 		t.name = textfile.Stdin
 	}
@@ -122,6 +129,7 @@ func load(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 		return t, errors.New(t.Wording.Name("from") + " needs an export of Consul or etcd\nCheck the file, or leave the setting out. Nothing was changed")
 	}
 	t.checkKeys(prefix)
+	t.checkBlank()
 	err = errors.Join(t.checkTargetInput(f), t.checkTargets(f))
 	return t, err
 }

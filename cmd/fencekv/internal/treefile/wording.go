@@ -60,14 +60,17 @@ var guessWarning = regexp.MustCompile(`warning: for (\d+) keys?, such as (.+), a
 // ExplainNotes returns the notes of a plan as stderr shows them. Saved plans and scripts have their released
 // text, so only a terminal gets other words. A log gets an explanation.
 func ExplainNotes(on term.Screen, notes []string) []string {
-	if !slices.ContainsFunc(notes, guessWarning.MatchString) {
-		return notes
+	shown := make([]string, len(notes))
+	for i, note := range notes {
+		shown[i] = term.Printable(note) // a pull request chooses the names of its files
 	}
-	shown := slices.Clone(notes)
+	if !slices.ContainsFunc(notes, guessWarning.MatchString) {
+		return shown
+	}
 	if !on.IsTerminal() {
 		return append(shown, `note: "a document has" says which type programs get. fencekv guesses it, because .env and properties files have no types`)
 	}
-	for i, note := range notes {
+	for i, note := range shown {
 		if found := guessWarning.FindStringSubmatch(note); found != nil {
 			keys := found[2]
 			if found[1] != "1" {
