@@ -4,6 +4,8 @@
 #   pull request can run anything on it.
 # - Keep FENCEKV_STAGE and FENCEKV_RELEASE in their environments, and allow only main to use those.
 # - Let the environment production require an approval.
+# - Keep each rollout in a separate step that begins with exec. Cancel signals only the step's shell,
+#   and apply must get that signal to undo its change.
 on:
   pull_request:
   push:
@@ -29,9 +31,10 @@ jobs:
     environment: staging
     steps:
       - uses: actions/checkout@v4
-      - run: |
-          fencekv apply staging.target.yaml --yes --reason "$MESSAGE"
-          fencekv diff prod.target.yaml --out prod.plan
+      - run: exec fencekv apply staging.target.yaml --yes --reason "$MESSAGE"
+        env:
+          FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_STAGE }}
+      - run: fencekv diff prod.target.yaml --out prod.plan
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_STAGE }}
       - uses: actions/upload-artifact@v4
@@ -43,6 +46,6 @@ jobs:
     steps:
       - uses: actions/download-artifact@v4
         with: {name: plan}
-      - run: fencekv apply prod.plan --reason "$MESSAGE"
+      - run: exec fencekv apply prod.plan --reason "$MESSAGE"
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_RELEASE }}

@@ -5,15 +5,28 @@
 #   ./pipeline.sh review           shows what would change in each environment, and in access
 #   ./pipeline.sh stage REASON     rolls out to staging, and then saves prod.plan
 #   ./pipeline.sh release REASON   rolls out prod.plan
+#
+# In a step of CI, write "exec ./pipeline.sh ...". Cancel signals only the step's shell, and apply must
+# get that signal to undo its change.
 set -eu
 bake=${BAKE:-5m}
+
+# cancelable COMMAND...
+# Passes SIGINT and SIGTERM on, where exec can't be used because more commands follow. It sends SIGTERM
+# for both, because a shell's background jobs ignore SIGINT.
+cancelable() {
+  "$@" &
+  trap 'trap "" INT TERM; kill $!; wait $!; exit 1' INT TERM
+  wait $!
+  trap - INT TERM
+}
 
 # from_files diff|apply ENVIRONMENT [FLAG...]
 # Each environment is built from its own file, so no value of staging can reach production.
 from_files() {
   verb=$1 env=$2
   shift 2
-  fencekv "$verb" config "cfg/$env/" --files sections --override "environments/$env.yaml" --prune "$@"
+  cancelable fencekv "$verb" config "cfg/$env/" --files sections --override "environments/$env.yaml" --prune "$@"
 }
 
 case ${1:-} in
@@ -28,7 +41,7 @@ case ${1:-} in
     from_files diff prod --out prod.plan
     ;;
   release)
-    fencekv apply prod.plan --rollout --repeat-trial --stages each,25% --bake "$bake" --reason "${2:?give a reason}"
+    exec fencekv apply prod.plan --rollout --repeat-trial --stages each,25% --bake "$bake" --reason "${2:?give a reason}"
     ;;
   *)
     echo "usage: $0 review | stage REASON | release REASON" >&2
