@@ -3,8 +3,11 @@
 package system
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -34,11 +37,18 @@ fencekv: forbidden: …
 // If TestYourService fails, a newcomer needs another page or right to test, roll out and undo a change.
 func TestYourService(t *testing.T) {
 	t.Parallel()
+	var checked atomic.Bool
+	endpoint := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { checked.Store(true) }))
+	defer endpoint.Close()
 	text := editedPage(t, "how-to/your-service",
+		"http://localhost:8080", endpoint.URL,
 		"source: web.yaml\n", "source: web.yaml\nbake: 0s\n",
 		"--watch", "--watch --wait 0s --healthy-after 2s")
 	if commands := regexp.MustCompile(`(?m)^(\$ )?fencekv .*`).FindAllString(text, -1); len(commands) != 8 {
 		t.Errorf("the page promises eight commands, and has these:\n%s", strings.Join(commands, "\n"))
 	}
 	followText(t, patient.Replace(protectedCluster(t)+text+consoleBlock(servicePromises)), saveService)
+	if !checked.Load() {
+		t.Error("nothing has asked the service's health endpoint")
+	}
 }
