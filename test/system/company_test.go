@@ -102,6 +102,9 @@ func TestCompany(t *testing.T) {
 
 	c.follow(environments, "prod.target.yaml")
 	c.checkOnlyCanariesLogged("timeout must be positive")
+	if shown := c.reader.terminals[""].shown(); strings.Contains(shown, "without a health check") {
+		t.Errorf("a service has no health check:\n%s", shown)
+	}
 	c.follow(secrets, "web-passwords.target.yaml")
 	c.checkOnlyCanariesLogged("the database refuses the password")
 	for _, code := range []string{"values_written", "values_erased"} {

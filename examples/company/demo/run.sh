@@ -21,8 +21,10 @@ instance() {
     api) exec node "$services/api.mjs" "$env" "$name" ;;
     worker)
       # The short times are for the demo. Leave them out, and give a real service a --check.
+      # Its --health is usually a URL. A command gets the service's variables.
+      # shellcheck disable=SC2016 # the check expands $THREADS
       exec fencekv exec --watch --name "$name" --cache "$name.json" --strict-cache \
-        --wait 0s --healthy-after 1s \
+        --wait 0s --healthy-after 1s --health 'test "$THREADS" -gt 0' \
         --prefix "cfg/$env/defaults/" --prefix "cfg/$env/worker/" --prefix "secrets/$env/worker/" \
         -- "$services/worker.sh"
       ;;

@@ -14,6 +14,15 @@ function check({ timeout, payments }) {
   return { timeout, url: new URL(payments.url), key: payments.key };
 }
 
+/**
+ * Runs every five seconds. A rollout undoes a change that makes it fail.
+ * A real service would call its payment provider. Here, only pay.example counts as reachable.
+ * @returns {boolean}
+ */
+function health() {
+  return config.current.url.hostname.endsWith("pay.example");
+}
+
 /** @param {Settings} settings */
 function show({ timeout, url }) {
   console.log(`timeout=${timeout} payments=${url}`);
@@ -23,7 +32,7 @@ const [env, name] = process.argv.slice(2);
 const kv = Client.fromEnv();
 const layers = [`cfg/${env}/defaults/`, `cfg/${env}/api/`, `secrets/${env}/api/`];
 const config = await kv.config(layers, {
-  name, check, onChange: show, cache: `${name}.json`, strictCache: true,
+  name, check, health, onChange: show, cache: `${name}.json`, strictCache: true,
 });
 process.on("SIGTERM", () => config.close()); // so that a stop doesn't count as a crash
 show(config.current); // a real service reads config.current once for each request

@@ -18,15 +18,19 @@ class Settings:
     password: str = field(repr=False)
 
 
+def connect(settings: Settings) -> None:
+    """A real service would ask its database. Here, a file of passwords plays that."""
+    if settings.password not in Path(settings.host).read_text().splitlines():
+        raise PermissionError("the database refuses the password")
+
+
 def check(document: Any) -> Settings:
     """Raises if the service can't work with a document. The old settings then stay."""
     db = document["db"]
     settings = Settings(document["timeout"], db["host"], db["pool"], db["password"])
     if settings.timeout <= 0:
         raise ValueError("timeout must be positive")
-    # A real service would connect. Here, a file of passwords plays the database.
-    if settings.password not in Path(settings.host).read_text().splitlines():
-        raise PermissionError("the database refuses the password")
+    connect(settings)
     return settings
 
 
@@ -35,11 +39,15 @@ def show(settings: Settings) -> None:
 
 
 def main(env: str, name: str) -> None:
+    def health() -> None:
+        """Runs every five seconds. A rollout undoes a change that makes it raise."""
+        connect(config.current)
+
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())  # so that a stop doesn't count as a crash
     kv = fencekv.Client()
     layers = [f"cfg/{env}/defaults/", f"cfg/{env}/web/", f"secrets/{env}/web/"]
     with kv.config(
-        layers, name=name, check=check, retry_check_for=5, on_change=show,
+        layers, name=name, check=check, retry_check_for=5, on_change=show, health=health,
         cache=f"{name}.json", strict_cache=True,
     ) as config:
         show(config.current)
