@@ -4259,6 +4259,7 @@ components:
           description: The same for the last keys with which it was healthy.
         tried: {$ref: '#/components/schemas/Tried'}
         hasCheck: {type: boolean, description: It runs a health check.}
+        onlyForks: {type: boolean, description: It leaves the health check to the processes that it forks.}
         sick:
           type: boolean
           description: >-

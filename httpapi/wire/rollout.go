@@ -71,6 +71,9 @@ type ConsumerReport struct {
 
 	HasCheck bool `json:"hasCheck,omitempty"` // it runs a health check
 
+	// OnlyForks says that it leaves the health check to its children. So its health says nothing about an outage.
+	OnlyForks bool `json:"onlyForks,omitempty"`
+
 	// Sick is set only in a refusal whose cause is the health check, and not a refusal of values. Its Reason is
 	// "fails its health check: DETAIL", so that older nodes and pipelines show the cause too.
 	Sick bool `json:"sick,omitempty"`

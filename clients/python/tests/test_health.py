@@ -167,6 +167,7 @@ class Health(Story):
         sys.exit()
     print(os.wait()[1])
     wait_for(lambda: state_of("web") == ["healthy"])
+    assert all(report.get("onlyForks") for report in reports() if report["name"] == "web")
     config.current  # from now on the parent uses the values itself
     wait_for(lambda: state_of("web") == ["refused"])
 """

@@ -47,8 +47,10 @@ func findOutage(cohorts []*cohort) (worst outageCase) {
 			canaryTries:  len(c.admitted) > 0,
 			canaryWorks:  c.working,
 			heldBackSick: slices.ContainsFunc(c.queue, func(p *process) bool { return p.Sick }),
-			heldBackWork: slices.ContainsFunc(c.queue, func(p *process) bool { return p.State == wire.ConsumerHealthy }),
+			heldBackWork: slices.ContainsFunc(c.queue, (*process).showsServiceWorks),
 		}))
 	}
 	return worst
 }
+
+func (p *process) showsServiceWorks() bool { return p.State == wire.ConsumerHealthy && !p.OnlyForks }

@@ -117,6 +117,8 @@ class HealthCheck:
     def _compose(self, is_checked: bool) -> dict[str, Any]:
         """Return the report. A refusal of values wins."""
         report = {**self._said, "hasCheck": True}
+        if not is_checked:
+            report["onlyForks"] = True
         if is_checked and report["state"] == "healthy":
             if self._state.phase is Phase.SICK:
                 report.update(state="refused", sick=True, reason=_SICK_PREFIX + self._state.failure)
