@@ -263,8 +263,11 @@ class _Follower:
                 if not isinstance(error, Failure) and _kind_of(error) != self._trouble:
                     self._trouble = _kind_of(error)
                     self._warn(error, "cut off from the cluster, keeping the current values")
+                pause = next(pauses)
+                if not polls and self._offers.is_cut_off():  # it has waited for the shared backoff
+                    pause -= time.monotonic() - began
                 polls = False
-                _cancel.sleep(next(pauses))
+                _cancel.sleep(max(pause, 0))
                 continue
             self._trouble = ""
             ended_early = polls and not offer and time.monotonic() - began < wait / 2

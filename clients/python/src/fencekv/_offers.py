@@ -69,6 +69,11 @@ class Offers:
                 nodes.switch_from(failure.endpoint, failure)
             raise
 
+    def is_cut_off(self) -> bool:
+        """Report whether all endpoints are silent."""
+        nodes = self._caller.nodes
+        return all(endpoint in nodes.traffic.backoff.silent for endpoint in nodes.endpoints)
+
     def list_keys(self) -> list[str]:
         """Return the names of the document's keys, or none if the store doesn't respond."""
         call = Call("GET", "/v1/config", {**self._query, "origins": "true"})
