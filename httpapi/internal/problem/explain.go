@@ -125,7 +125,12 @@ func RolloutReason(r *wire.Rollout, lock string) string {
 	if r.Reason != "" {
 		text += fmt.Sprintf(" (%q)", r.Reason)
 	}
-	return text + fmt.Sprintf(", which is %s. Wait for it, or end it with fencekv rollout abort or accept", r.Phase)
+	text += ", which is " + r.Phase
+	if r.Stage != nil {
+		text += fmt.Sprintf(" in stage %d of %d", r.Stage.Number, len(r.Stage.Sizes)+1)
+	}
+	return text + ". Wait for it, or end it with fencekv rollout abort or accept. " +
+		"It keeps the lock until it ends, and fencekv rollout status shows its progress"
 }
 
 // staleReason says what made the token of d stale.

@@ -19,6 +19,9 @@ func RollbackReason(to uint64, why string) string {
 	return fmt.Sprint(rollbackReason, to, ": ", why)
 }
 
+// HasRollbackReason reports whether a reason is one that RollbackReason returns.
+func HasRollbackReason(reason string) bool { return strings.HasPrefix(reason, rollbackReason) }
+
 // IsRollback reports whether the rollback of a tree has written v. A value from before level 3 has no
 // other sign of that than its reason.
 func IsRollback(v *fsm.Value) bool {

@@ -201,7 +201,7 @@ func problemFacts(p *wire.Problem) [][]string {
 		{"enforced by", Enforcement(p.EnforcedBy)},
 		{"issued", term.Number(p.Issued)},
 		{"holder", p.Holder},
-		{"remaining", term.Duration(p.RemainingMs)},
+		{"remaining", describeRemaining(p)},
 	}
 	if p.Code == wire.CodeStaleOwner && p.EnforcedBy != nil { // the detail has the other facts
 		rows = [][]string{{"enforced at", p.EnforcedBy.At}}
@@ -232,6 +232,12 @@ func problemFacts(p *wire.Problem) [][]string {
 		[]string{"request", p.RequestID},
 		[]string{"node", p.Node},
 	)
+}
+
+// describeRemaining keeps people from taking the rest of a lease for the time until the lock is free.
+func describeRemaining(p *wire.Problem) string {
+	remaining := term.Duration(p.RemainingMs)
+	return remaining + term.Mark(remaining != "" && p.Code == wire.CodeLockHeld, " of the lease, which a running holder renews")
 }
 
 // Enforcement describes in one line why a token is enforced.

@@ -28,8 +28,8 @@ The command diff shows the changes without making them.
 
 TARGET is a YAML file that names the files and their prefix. By default, apply
 then deletes the keys that the files lack, tries the change on one instance of
-each service for a minute, and undoes it if that fails. See
-docs/configure/targets.md.
+each service for a minute, and undoes it if that fails. A target of version 2
+refuses to revert a hotfix. See docs/configure/targets.md.
 
 With FILE and PREFIX/ instead, apply deletes keys only with --prune, and undoes
 a change that breaks a service only with --rollout.
@@ -61,6 +61,7 @@ for large changes, copies and excluded keys.`,
 		},
 	}
 	f.Define(cmd)
+	f.DefineReplaceHotfix(cmd)
 	r.Define(cmd)
 	r.DefineCheck(cmd)
 	cmd.Flags().BoolVar(&f.Dry, "dry-run", false, "only show what would change, and whether the store would accept it")
@@ -127,19 +128,26 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 	return cli.AsRefusal(a.WithToken(counted, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error {
 		// The previous holder of the lock may have changed keys, so plan again. But a plan that the
 		// user has agreed to stays as it is. It fails if one of its keys has changed.
+		reviewed := p
 		if asks {
-			if err := p.RefreshLeased(ctx, a); err != nil {
-				return err
-			}
+			err = p.RefreshLeased(ctx, a)
 		} else {
-			reviewed := p
-			if p, err = p.Refresh(ctx, f); err != nil {
+			p, err = p.Refresh(ctx, f)
+		}
+		if err != nil {
+			return err
+		}
+		if err := p.CheckHotfixesAgain(ctx, a, f, reviewed); err != nil {
+			return err
+		}
+		if !asks {
+			if err := cmp.Or(p.Show(cmd.Context(), a, f), p.Refused, plans.CheckPlanSize(p, f), in.checkUnasked(a, p)); err != nil || len(p.Changes) == 0 && !r.On {
 				return err
 			}
-			if err := cmp.Or(p.Show(cmd.Context(), a, f), plans.CheckPlanSize(p, f), in.checkUnasked(a, p)); err != nil || len(p.Changes) == 0 && !r.On {
-				return err
-			}
-			p.NoteHotfixesSince(ctx, a, reviewed)
+			p.NoteHotfixesSince(ctx, a, f, reviewed)
+		}
+		if p.Refused != nil {
+			return p.Refused
 		}
 		if r.On {
 			return r.Run(ctx, a, c, p, token, f)

@@ -27,7 +27,7 @@ import (
 const exitDifferent = cli.ExitStatus(8)
 
 // planFlags are the flags of diff that only mean something for a plan.
-var planFlags = append([]string{"out", "mode"}, plans.MakingFlags...)
+var planFlags = append([]string{"out", "mode", plans.ReplaceHotfixFlag}, plans.MakingFlags...)
 
 // diffFlags are the flags of diff.
 type diffFlags struct {
@@ -48,6 +48,7 @@ func DiffCommand(a *cli.App) *cobra.Command {
 		Short: "Show what apply would change, or how two trees or versions differ",
 		Long: `Show what fencekv apply would change, for the same target or files. If the store
 would refuse the changes, diff says why and exits with 1, also with --exit-code.
+So it does if a target of version 2 would revert a hotfix.
 
 --out saves the plan for fencekv apply PLAN. diff PLAN shows a saved plan, and
 then checks that it can still be applied.
@@ -84,6 +85,7 @@ See docs/reference/trees.md for --from-prefix, --override and --exclude.`,
 		},
 	}
 	f.Define(cmd)
+	f.DefineReplaceHotfix(cmd)
 	f.rollout.Define(cmd)
 	cmd.Flags().BoolVar(&f.exitCode, "exit-code", false, "exit with code 8 if there are differences")
 	cmd.Flags().StringVar(&f.out, "out", "", "save the plan to this `file`, or with - to standard output")
@@ -117,7 +119,7 @@ func diff(a *cli.App, cmd *cobra.Command, args []string, f *diffFlags) ([]tree.C
 	case cmd.Flags().Changed("leased"):
 		return nil, errors.New("--leased is for trees in the store\nGive PREFIX/@REVISION or two prefixes, or leave it out")
 	case version != "" && !isCopy && (len(args) == 1 || !strings.HasSuffix(args[1], "/")):
-		if err := cli.RefuseFlags(cmd, "versions of a key", "out", "mode", "override", "expand-overrides", "exclude"); err != nil {
+		if err := cli.RefuseFlags(cmd, "versions of a key", "out", "mode", "override", "expand-overrides", "exclude", plans.ReplaceHotfixFlag); err != nil {
 			return nil, err
 		}
 		return diffVersions(cmd.Context(), a, c.Client, args, f.Revisions)

@@ -86,7 +86,7 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *plans.F
 			if p, err = plans.New(ctx, c.Client, want, prefix, false); err != nil {
 				return err
 			}
-			p.NoteHotfixesSince(ctx, a, reviewed)
+			p.NoteHotfixesSince(ctx, a, f, reviewed)
 		}
 		run, partOf := &importRun{app: a, plan: p}, p.PartOf(f)
 		sent, hide := a.Progress.ShowCount("writing the values", len(p.Changes))
@@ -101,6 +101,9 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *plans.F
 				return plans.ExplainFailure(a, err, nil)
 			}
 			sent.Add(int64(len(part)))
+		}
+		if run.Refused == 0 {
+			f.NoteHeld(a)
 		}
 		return run.report()
 	}))

@@ -62,7 +62,7 @@ func (in *input) open(a *cli.App, cmd *cobra.Command, args []string, f *plans.Fl
 			overruled, err = r.Adopt(in.saved.Strategy(), "the target, and make a new plan")
 		}
 	}
-	if err := cmp.Or(err, r.Complete(cmd)); err != nil || !r.HasTarget() {
+	if err := cmp.Or(err, r.Complete(cmd), f.CheckReplaceHotfix()); err != nil || !r.HasTarget() {
 		return err
 	}
 	if f.HasNotes(a) {
@@ -87,6 +87,14 @@ func (in *input) prefix() string {
 
 // review returns the plan, or what remains to do of a saved one.
 func (in *input) review(ctx context.Context, a *cli.App, c *cli.Caller, f *plans.Flags) (*plans.Plan, error) {
+	p, err := in.plan(ctx, a, c, f)
+	if err != nil {
+		return nil, err
+	}
+	return p, p.CheckHotfixes(ctx, a, f)
+}
+
+func (in *input) plan(ctx context.Context, a *cli.App, c *cli.Caller, f *plans.Flags) (*plans.Plan, error) {
 	f.Holder = cli.DefaultHolder(a)
 	if in.saved == nil {
 		return in.source.review(ctx, a, c, f)
@@ -122,6 +130,9 @@ func loadSaved(a *cli.App, cmd *cobra.Command, path string) (*plans.Saved, error
 	if isNoPlan {
 		return nil, fmt.Errorf("%s needs the prefix, because %s is not a saved plan\n%s FILE PREFIX/\nA target needs no prefix. It is a file with the line fencekvTarget: 2",
 			cmd.Name(), cmp.Or(term.Mark(path == "-", "its input"), path), cmd.CommandPath())
+	}
+	if err == nil && cmd.Flags().Changed(plans.ReplaceHotfixFlag) {
+		return nil, errors.New("--replace-hotfix does not go with a saved plan\nPass it to diff when you save the plan, which then carries it")
 	}
 	return saved, cmp.Or(err, cli.RefuseFlags(cmd, "a saved plan", plans.MakingFlags...))
 }

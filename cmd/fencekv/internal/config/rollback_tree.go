@@ -96,8 +96,9 @@ func (r *treeRollback) run(ctx context.Context) error {
 	if len(plan.Refusals) > 0 {
 		return &plan.Refusals[0]
 	}
-	if r.namesTarget() && (r.flags.Dry || r.app.Flags.Output != cli.AsJSON) { // otherwise checkTarget has named the change
-		plans.NoteHotfixesOfRollback(ctx, r.app, r.caller.Client, r.prefix, plan)
+	var held cli.HeldNotes
+	if r.namesTarget() { // otherwise checkTarget has named the change
+		plans.NoteHotfixesOfRollback(ctx, held.Hold(r.app), r.caller.Client, r.prefix, plan)
 	}
 	if len(plan.Keys) > 0 && r.app.Flags.Output != cli.AsJSON {
 		trees.NoteLocks(ctx, r.app, r.caller.Client, r.prefix)
@@ -107,10 +108,15 @@ func (r *treeRollback) run(ctx context.Context) error {
 	}
 	warning := rollbackWarning{r.app, plans.FailedValuesOfRollback(plan)}
 	if r.flags.Dry || len(plan.Keys) == 0 {
+		held.Print(r.app)
 		warning.print()
 		return nil
 	}
-	return warning.around(func() error { return r.confirmAndCommit(ctx, plan, reviewed) })
+	if err := warning.around(func() error { return r.confirmAndCommit(ctx, plan, reviewed) }); err != nil {
+		return err
+	}
+	held.Print(r.app)
+	return nil
 }
 
 func (r *treeRollback) confirmAndCommit(ctx context.Context, plan *client.RollbackPlan, reviewed uint64) error {

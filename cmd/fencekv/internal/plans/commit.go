@@ -39,6 +39,8 @@ func (p *Plan) Commit(ctx context.Context, a *cli.App, c *client.Client, token u
 		options := []client.WriteOption{client.Fence(token), client.Reason(f.Reason), partOf}
 		if p.saved != nil {
 			options = append(options, p.saved.options(progress{p.done.changes + applied, cmp.Or(revision, p.done.revision)}, token)...)
+		} else if f.TargetVersion > 0 {
+			options = append(options, client.RequestID(newMarkedID()))
 		}
 		done, err := c.Txn(calls, p.Have.Prefix, ops, options...)
 		if outdated := p.findOutdated(ctx, err); outdated != nil {
@@ -54,8 +56,13 @@ func (p *Plan) Commit(ctx context.Context, a *cli.App, c *client.Client, token u
 		count.Store(int64(applied))
 		a.ShowWarnings(done.Warning)
 	}
+	f.NoteHeld(a)
 	return revision, nil
 }
+
+// newMarkedID returns a request ID for a write of a target. It has the usual length, with which the review has
+// checked the quotas.
+func newMarkedID() string { return client.NewRequestID()[len(targetMark):] + targetMark }
 
 // findOutdated says who has changed what, if that is why the store has refused a saved plan with err.
 func (p *Plan) findOutdated(ctx context.Context, err error) *trees.OutdatedError {

@@ -21,6 +21,8 @@ type Comparison struct {
 	Summary string // the last line
 	mask    mask
 	kinds   kindPair
+
+	hotfixes map[string]*hotfix // only of a plan
 }
 
 // Compare returns the changes that lead from one tree to another.

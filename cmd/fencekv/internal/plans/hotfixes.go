@@ -25,22 +25,42 @@ const (
 )
 
 // NoteHotfixesSince names the hotfixes that have arrived after an earlier plan, while it waited for its lock.
-func (p *Plan) NoteHotfixesSince(ctx context.Context, a *cli.App, earlier *Plan) {
-	if a.Flags.Output != cli.AsJSON && !maps.Equal(p.Have.Revisions, earlier.Have.Revisions) {
-		p.noteHotfixes(ctx, a, earlier.Have.Revision)
+func (p *Plan) NoteHotfixesSince(ctx context.Context, a *cli.App, f *Flags, earlier *Plan) {
+	switch {
+	case p.hotfixes != nil:
+		p.noteReport(f.notes(a), earlier.hotfixes)
+	case !maps.Equal(p.Have.Revisions, earlier.Have.Revisions):
+		p.noteHotfixes(ctx, f.notes(a), earlier.Have.Revision)
 	}
 }
 
+// notes returns the App for the warnings of hotfixes. It may hold them until NoteHeld.
+func (f *Flags) notes(a *cli.App) *cli.App {
+	if f.Dry {
+		return a
+	}
+	return f.held.Hold(a)
+}
+
+// NoteHeld prints the warnings that had to wait until the plan was written.
+func (f *Flags) NoteHeld(a *cli.App) { f.held.Print(a) }
+
+// noteHotfixes prints the report of CheckHotfixes. A plan without one has to guess.
 func (p *Plan) noteHotfixes(ctx context.Context, a *cli.App, after uint64) {
 	u := &undoing{plan: p, planned: make(map[string]*tree.Change, len(p.Changes))}
 	search := hotfixSearch{client: p.client, prefix: p.Have.Prefix, after: after, replaced: map[string]bool{}}
 	for i, c := range p.Changes {
-		if c.Kind != tree.Update || !c.Have.Equal(c.Want) {
+		if !changesOnlyKind(c) {
 			u.planned[p.Have.Prefix+c.Key] = &p.Changes[i]
 			search.replaced[p.Have.Prefix+c.Key] = true
 		}
 	}
-	search.note(ctx, a, u.undoes)
+	if p.hotfixes != nil {
+		p.noteReport(a, nil)
+		search.corrected = p.hotfixes.corrected
+	} else {
+		search.note(ctx, a, u.undoes)
+	}
 	u.findFailedValues(ctx, search.corrected).Note(a, "plan")
 }
 
@@ -60,6 +80,9 @@ func NoteHotfixesOfRollback(ctx context.Context, a *cli.App, c *client.Client, p
 //  1. A person has made it.
 //  2. Its author is not the principal that usually changes the tree.
 //  3. The plan undoes it, so the plan's source doesn't know of it. This needs no credentials.
+//
+// A change that was undone or aborted is skipped, together with its undo. Targets of version 2 don't guess, see
+// judgeHotfix.
 type hotfixSearch struct {
 	client   *client.Client
 	prefix   string
@@ -90,10 +113,11 @@ func (s *hotfixSearch) note(ctx context.Context, a *cli.App, undoes func(context
 	firstFenced := firstFencedRevision(history)
 	var lines []string
 	var hotfixes []replacedChange
+	undone := findUndone(history.Changes)
 	for i := range history.Changes {
-		change := s.takeKeys(&history.Changes[i])
+		change := s.takeKeys(&history.Changes[i], undone)
 		if change.Rollback && change.Revision > s.after {
-			s.addCorrected(change.Keys)
+			s.corrected = append(s.corrected, keysOf(change.Keys)...)
 		}
 		if len(change.replaced) == 0 || change.Revision <= s.after {
 			continue
@@ -103,22 +127,43 @@ func (s *hotfixSearch) note(ctx context.Context, a *cli.App, undoes func(context
 		if change.Person.ID != "" || isUnusual || undoes(ctx, change) {
 			lines = append(lines, change.describe(s.prefix))
 			hotfixes = append(hotfixes, change)
-			s.addCorrected(change.replaced)
+			s.corrected = append(s.corrected, keysOf(change.replaced)...)
 		}
 	}
+	noteReplaced(a, describeAuthors(hotfixes, usual), lines)
+}
+
+// noteReplaced prints the warning of hotfixes, unless lines is empty.
+func noteReplaced(a *cli.App, what string, lines []string) {
 	if more := len(lines) - namedHotfixes; more > 0 {
 		lines = append(lines[:namedHotfixes], fmt.Sprintf("  ... and %d more, which fencekv history shows", more))
 	}
 	if len(lines) > 0 {
-		cli.Notef(a, "warning: this plan replaces %s:\n", describeAuthors(hotfixes, usual))
+		cli.Notef(a, "warning: this plan replaces %s:\n", what)
 		cli.NoteLines(a, lines)
 	}
 }
 
-func (s *hotfixSearch) addCorrected(keys []wire.ChangedKey) {
-	for _, k := range keys {
-		s.corrected = append(s.corrected, k.Key)
+// findUndone returns the writes that a rollout has undone, and those of the undos. changes has the newest first.
+func findUndone(changes []wire.TreeChange) map[wire.ChangedKey]bool {
+	type undo struct {
+		key   wire.ChangedKey
+		write keyWrite
 	}
+	undone, next := map[wire.ChangedKey]bool{}, map[string]undo{}
+	for _, change := range changes {
+		write := keyWrite{ValueMeta: wire.ValueMeta{Token: change.Token, Holder: change.Holder, Reason: change.Reason}}
+		for _, k := range change.Keys {
+			later, found := next[k.Key]
+			delete(next, k.Key)
+			if found && isUndoOf(write, later.write) {
+				undone[k], undone[later.key] = true, true
+			} else if change.Rollback {
+				next[k.Key] = undo{k, write}
+			}
+		}
+	}
+	return undone
 }
 
 // describeAuthors says whose changes a plan replaces. Only sign-on shows that an author is a person.
@@ -138,10 +183,10 @@ func describeAuthors(hotfixes []replacedChange, usual string) string {
 }
 
 // takeKeys must get the newest change first.
-func (s *hotfixSearch) takeKeys(change *wire.TreeChange) replacedChange {
+func (s *hotfixSearch) takeKeys(change *wire.TreeChange, undone map[wire.ChangedKey]bool) replacedChange {
 	found := replacedChange{TreeChange: change}
 	for _, k := range change.Keys {
-		if s.replaced[k.Key] {
+		if s.replaced[k.Key] && !undone[k] {
 			found.replaced = append(found.replaced, k)
 			delete(s.replaced, k.Key)
 		}

@@ -18,6 +18,8 @@ type shownChange struct {
 	Want *shownValue `json:"want,omitempty"`
 
 	WriteOnly bool `json:"writeOnly,omitempty"` // Have and Want have no values then
+
+	Hotfix *hotfix `json:"hotfix,omitempty"`
 }
 
 type shownValue struct {
@@ -45,7 +47,7 @@ func (c *Comparison) print(a *cli.App, text *term.DiffText) error {
 	}
 	shown := make([]shownChange, 0, len(c.Changes))
 	for _, change := range c.Changes {
-		s := shownChange{Key: c.Prefix + change.Key, Kind: change.Kind, WriteOnly: c.mask[change.Key]}
+		s := shownChange{Key: c.Prefix + change.Key, Kind: change.Kind, WriteOnly: c.mask[change.Key], Hotfix: c.hotfixes[change.Key]}
 		if change.Kind != tree.Add {
 			s.Have = showValue(change.Have, s.WriteOnly)
 		}

@@ -27,8 +27,14 @@ func noteOverwritten(a *cli.App, key string) {
 
 // NoteOthers names the hotfixes and locks that a plan would meet.
 func (p *Plan) NoteOthers(ctx context.Context, a *cli.App, f *Flags) {
-	if len(p.Changes) > 0 && f.HasNotes(a) {
-		p.noteHotfixes(ctx, a, 0)
+	if len(p.Changes) == 0 {
+		return
+	}
+	p.noteHotfixes(ctx, f.notes(a), 0)
+	if p.hotfixes != nil {
+		p.noteUnusedKeys(f.notes(a), f)
+	}
+	if f.HasNotes(a) {
 		trees.NoteLocks(ctx, a, p.client, p.Have.Prefix)
 	}
 }

@@ -25,6 +25,9 @@ type Flags struct {
 	Holder    string   // that the lock will probably have; its name counts towards quotas
 	Strategy  Strategy // for a saved plan; nil without a target
 
+	replaceHotfixes []string
+	held            cli.HeldNotes
+
 	// Only apply and import have these.
 	Dry    bool
 	Reason string
@@ -43,7 +46,7 @@ type Plan struct {
 	Have    *trees.Tree
 	Want    treefile.Tree
 	Changes []tree.Change
-	Refused error // why the store would refuse the changes; only review sets it
+	Refused error // why the changes would be refused; only a review and CheckHotfixes set it
 
 	client *client.Client
 	source treefile.Tree // Want without the notes and kinds of this plan
@@ -56,6 +59,8 @@ type Plan struct {
 	path     string          // of the file, for mistakes
 	whole    map[string]bool // the trees with a schema, if Split would divide one
 	reviewed bool            // and the lock can't change the result
+
+	hotfixes *hotfixReport // nil unless CheckHotfixes has looked for them
 }
 
 // Refresh returns the plan for the keys that the store has now.

@@ -21,18 +21,26 @@ import (
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
-// Releases before 0.8.0 would ignore a strategy, so a plan with one has a format that they refuse.
+// Releases before 0.8.0 would ignore a strategy, so a plan with one has a format that they refuse. In the same
+// way, 0.8.0 refuses a plan that must be checked for hotfixes.
 const (
 	plainFormat    = 1
 	strategyFormat = 2
+	hotfixFormat   = 3
 )
+
+// targetVersions says from which version of a target each format is made.
+var targetVersions = map[int]int{strategyFormat: 1, hotfixFormat: protectingVersion}
 
 // Strategy says how a change is rolled out. It has the values of flags of apply, by their names.
 type Strategy map[string]string
 
-func (s Strategy) format() int {
-	if len(s) == 0 {
+func (s Strategy) format(targetVersion int) int {
+	switch {
+	case len(s) == 0:
 		return plainFormat
+	case targetVersion >= protectingVersion:
+		return hotfixFormat
 	}
 	return strategyFormat
 }
@@ -40,14 +48,17 @@ func (s Strategy) format() int {
 // planFile is a saved plan as JSON. It has no time and no random part, so the same changes to the same
 // revision give the same file.
 type planFile struct {
-	Format   int                   `json:"fencekvPlan"`
-	Store    string                `json:"store"`
-	Prefix   string                `json:"prefix"`
-	Revision uint64                `json:"revision"` // at which the tree was read
-	InParts  bool                  `json:"inParts,omitempty"`
-	Strategy Strategy              `json:"strategy,omitempty"`
-	Changes  planList[savedChange] `json:"changes"`
-	Notes    planList[string]      `json:"notes,omitempty"`
+	Format   int      `json:"fencekvPlan"`
+	Store    string   `json:"store"`
+	Prefix   string   `json:"prefix"`
+	Revision uint64   `json:"revision"` // at which the tree was read
+	InParts  bool     `json:"inParts,omitempty"`
+	Strategy Strategy `json:"strategy,omitempty"`
+
+	ReplaceHotfixes planList[string] `json:"replaceHotfixes,omitempty"` // the keys of ReplaceHotfixFlag
+
+	Changes planList[savedChange] `json:"changes"`
+	Notes   planList[string]      `json:"notes,omitempty"`
 	// Sum finds damage and edits by hand. It is no signature. It covers the fields and not the bytes,
 	// because version control and CI systems change line ends and spacing. See checksum.
 	Sum string `json:"sha256"`
@@ -168,7 +179,7 @@ func (p *Plan) checkGuard(ctx context.Context) error {
 // file returns p as it is saved, and how many writeOnly values that contains.
 func (p *Plan) file(m mask, flags *Flags) (f planFile, secrets int) {
 	f = planFile{
-		Format: flags.Strategy.format(), Store: p.Have.Store, Prefix: p.Have.Prefix, Revision: p.Have.Revision,
+		Format: flags.Strategy.format(flags.TargetVersion), Store: p.Have.Store, Prefix: p.Have.Prefix, Revision: p.Have.Revision,
 		InParts: flags.InParts, Strategy: flags.Strategy, Changes: []savedChange{},
 	}
 	for _, c := range p.Changes {
@@ -186,6 +197,9 @@ func (p *Plan) file(m mask, flags *Flags) (f planFile, secrets int) {
 			secrets++
 		}
 		f.Changes = append(f.Changes, saved)
+	}
+	for _, key := range flags.replaceHotfixes {
+		f.ReplaceHotfixes = append(f.ReplaceHotfixes, strings.ToValidUTF8(key, "?"))
 	}
 	for _, note := range p.Want.Notes {
 		f.Notes = append(f.Notes, strings.ToValidUTF8(note, "?"))
@@ -224,14 +238,14 @@ func parsePlan(name string, text []byte) (*Saved, error) {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.DisallowUnknownFields()
 	err := decoder.Decode(&f)
-	if f.Format > strategyFormat {
+	if f.Format > hotfixFormat {
 		return nil, fmt.Errorf("%s is a plan of a newer fencekv\nApply it with the build that saved it. Nothing was changed", name)
 	}
 	if errors.Is(err, errLongPlan) {
 		return nil, fmt.Errorf("the plan in %s %w\nSplit the change. Nothing was changed", name, err)
 	}
 	if err != nil || len(bytes.TrimSpace(text[decoder.InputOffset():])) > 0 || f.Sum != f.checksum() ||
-		trees.ParsePrefix(f.Prefix) != nil || f.Format != f.Strategy.format() {
+		trees.ParsePrefix(f.Prefix) != nil || f.Format != f.Strategy.format(targetVersions[f.Format]) {
 		return nil, fmt.Errorf("the plan in %s is damaged, or was edited\nMake a new one with fencekv diff --out PLAN. Nothing was changed", name)
 	}
 	return &Saved{name: name, file: f}, nil

@@ -15,7 +15,7 @@ import (
 // request IDs of applied ones contain it, so that line never changes. It is spelled out here, because
 // the tags of a struct and the habits of package json may. A new field counts only if it is set.
 func (f planFile) checksum() string {
-	var changes, notes []string
+	var changes, notes, replaced []string
 	for _, c := range f.Changes {
 		var o sumObject
 		o.add("key", sumText(c.Key))
@@ -29,6 +29,9 @@ func (f planFile) checksum() string {
 	for _, note := range f.Notes {
 		notes = append(notes, sumText(note))
 	}
+	for _, key := range f.ReplaceHotfixes {
+		replaced = append(replaced, sumText(key))
+	}
 	var strategy, o sumObject
 	for _, name := range slices.Sorted(maps.Keys(f.Strategy)) {
 		strategy.add(name, sumText(f.Strategy[name]))
@@ -39,6 +42,7 @@ func (f planFile) checksum() string {
 	o.add("revision", strconv.FormatUint(f.Revision, 10))
 	o.addIf(f.InParts, "inParts", "true")
 	o.addIf(f.Strategy != nil, "strategy", strategy.String())
+	o.addIf(replaced != nil, "replaceHotfixes", "["+strings.Join(replaced, ",")+"]")
 	o.add("changes", "["+strings.Join(changes, ",")+"]")
 	o.addIf(notes != nil, "notes", "["+strings.Join(notes, ",")+"]")
 	o.add("sha256", `""`)

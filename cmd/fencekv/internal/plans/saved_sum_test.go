@@ -34,6 +34,7 @@ func TestChecksumStays(t *testing.T) {
 func TestChecksumCoversEveryField(t *testing.T) {
 	plan := fullPlan()
 	plan.Strategy = Strategy{"bake": "1m0s"}
+	plan.ReplaceHotfixes = []string{"a"}
 	whole := plan.checksum()
 	var visit func(name string, v reflect.Value)
 	visit = func(name string, v reflect.Value) {

@@ -51,7 +51,7 @@ func (p *Plan) readMask(ctx context.Context) (_ mask, err error) {
 }
 
 func (p *Plan) show(a *cli.App, m mask, f *Flags) error {
-	shown := &Comparison{Prefix: p.Have.Prefix, Changes: p.Changes, mask: m, kinds: kindPair{p.Have.Kinds, p.Want.Kinds}}
+	shown := &Comparison{Prefix: p.Have.Prefix, Changes: p.Changes, mask: m, kinds: kindPair{p.Have.Kinds, p.Want.Kinds}, hotfixes: p.hotfixes.byName()}
 	if f.Revisions && p.Have.Revisions != nil {
 		shown.Changes = slices.Clone(p.Changes)
 		for i, c := range p.Changes {
@@ -117,6 +117,9 @@ func (c *Comparison) writeChange(d *term.DiffText, change tree.Change) {
 		d.Change(c.Prefix+change.Key, c.mask.hide(change))
 	}
 	c.kinds.write(d, change)
+	if h := c.hotfixes[change.Key]; h != nil && h.Verdict == revertsHotfix {
+		d.Line(term.Bold, "!", "this reverts a hotfix "+h.byline())
+	}
 }
 
 func (c *Comparison) write(d *term.DiffText, shorten bool) {

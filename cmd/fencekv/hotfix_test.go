@@ -1,0 +1,115 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// targetOfVersion is target with a version.
+func (c *company) targetOfVersion(version int, values string, lines ...string) string {
+	path := c.target(values)
+	text := fmt.Sprintf("fencekvTarget: %d\nprefix: app/\nsource: app.yaml\n%s", version, strings.Join(lines, "\n"))
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		c.t.Fatal(err)
+	}
+	return path
+}
+
+// If this fails, a rollout that was undone hides a hotfix, or counts as one.
+func TestUndoneRolloutIsNoHotfix(t *testing.T) {
+	abort := func(c *company) { c.fencekv("rollout abort app/ --reason slow", "", 0, "") }
+	for name, end := range map[string]func(*company, *job){
+		"undo":  func(_ *company, j *job) { j.ends(wire.ExitRollout, "the old values are back") },
+		"abort": func(c *company, j *job) { abort(c); j.ends(wire.ExitRollout, "was aborted") },
+		"stuck": func(c *company, j *job) { j.kill(); time.Sleep(time.Minute); abort(c) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCompany(t, func(c *company) {
+				c.fencekv("apply --rollout=false "+c.targetOfVersion(1, "{a: old, extra: 100}"), "", 0, "")
+				c.fencekv("put app/extra 10 --reason incident", "", 0, "")
+				const bad = "{a: crash, extra: 100}"
+				j := c.launch("apply --replace-hotfix extra "+c.targetOfVersion(2, bad), "")
+				time.Sleep(2 * time.Second)
+				c.fencekv("put app/a 1 --wait 0s", "", wire.ExitLockHeld, "in stage 1 of 3")
+				end(c, j)
+
+				c.fencekv("apply "+c.targetOfVersion(2, bad), "", wire.ExitUsage, `revert a hotfix.*\n  app/extra: by anonymous, \S+: incident\nTo keep`)
+				c.fencekv("diff "+c.targetOfVersion(2, "{a: crash, extra: 10}"), "", 0, `to delete\nwarning: this plan repeats a change`)
+				c.fencekv("diff "+c.targetOfVersion(1, bad), "", 0, `have changed:\n  extra: by anonymous, \S+: incident\nwarning: this plan repeats`)
+				c.fencekv("get app/extra", "", 0, `^10\b`)
+			})
+		})
+	}
+}
+
+// If this fails, apply reverts a hotfix that has arrived while it waited for the lock.
+func TestHotfixDuringWaitForLock(t *testing.T) {
+	for flags, want := range map[string]struct {
+		code    int
+		pattern string
+	}{
+		"":                           {wire.ExitUsage, "would revert a hotfix"},
+		"-o json":                    {wire.ExitUsage, `(?s)"refused":true.*would revert a hotfix`},
+		"--replace-hotfix app/extra": {4, "app/extra has got another hotfix meanwhile"},
+	} {
+		t.Run(flags, func(t *testing.T) {
+			inCompany(t, func(c *company) {
+				ctx, kv := c.t.Context(), c.store.Client()
+				c.fencekv("apply "+c.targetOfVersion(2, "{a: old, extra: 100}", "rollout: false"), "", 0, "")
+				lease, err := kv.Lock(ctx, "app/", client.LockOptions{Holder: "oncall"})
+				if err != nil {
+					c.t.Fatal(err)
+				}
+				j := c.launch("apply "+flags+" "+c.targetOfVersion(2, "{a: new, extra: 100}"), "")
+				time.Sleep(time.Second)
+				_, err = kv.Put(ctx, "app/extra", []byte("10"), client.Fence(lease.Token()))
+				if err := errors.Join(err, lease.Release(ctx)); err != nil {
+					c.t.Fatal(err)
+				}
+				j.ends(want.code, want.pattern)
+				c.fencekv("export app/", "", 0, `a: old\nextra: "?10\b`)
+			})
+		})
+	}
+}
+
+// noHistoryConn breaks when it is asked for the history of a tree.
+type noHistoryConn struct{ net.Conn }
+
+func (c noHistoryConn) Write(p []byte) (int, error) {
+	if bytes.Contains(p, []byte(wire.RouteHistory)) {
+		return 0, errors.Join(net.ErrClosed, c.Close())
+	}
+	return c.Conn.Write(p)
+}
+
+// If this fails, a failed read lets a plan revert a hotfix.
+func TestFailedSearchForHotfixes(t *testing.T) {
+	inCompany(t, func(c *company) {
+		var out strings.Builder
+		dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := c.store.Dial(ctx, network, address)
+			if err != nil {
+				return nil, err
+			}
+			return noHistoryConn{conn}, nil
+		}
+		args := []string{"apply", c.targetOfVersion(2, "{a: new, extra: 1}"), "--addr", c.store.Endpoints()[0]}
+		code := execute(c.t.Context(), &cli.App{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Dial: dial}, args)
+		if code != wire.ExitServer || !strings.Contains(out.String(), "the search for hotfixes failed") {
+			c.t.Errorf("exit code %d, want %d and the reason:\n%s", code, wire.ExitServer, &out)
+		}
+		c.fencekv("get app/a", "", 0, "^old")
+	})
+}

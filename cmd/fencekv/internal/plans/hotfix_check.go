@@ -1,0 +1,221 @@
+package plans
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/shell"
+)
+
+// ReplaceHotfixFlag names the keys whose hotfixes a plan may revert.
+const ReplaceHotfixFlag = "replace-hotfix"
+
+// protectingVersion is the first version of targets that refuses to revert a hotfix.
+const protectingVersion = 2
+
+// DefineReplaceHotfix defines ReplaceHotfixFlag. A target can't set it, because it is a decision about one run.
+func (f *Flags) DefineReplaceHotfix(cmd *cobra.Command) {
+	cmd.Flags().StringArrayVar(&f.replaceHotfixes, ReplaceHotfixFlag, nil, "let a target revert the hotfix of this `key`; repeat it for each key")
+}
+
+// CheckReplaceHotfix returns an error if ReplaceHotfixFlag can't mean anything for a plan that is made now.
+func (f *Flags) CheckReplaceHotfix() error {
+	switch {
+	case len(f.replaceHotfixes) > 0 && f.TargetVersion < protectingVersion:
+		return errors.New("--replace-hotfix needs a target with fencekvTarget: 2\nOther plans only warn of a hotfix, so leave it out")
+	case slices.Contains(f.replaceHotfixes, ""):
+		return errors.New("--replace-hotfix is empty\nName a key, or leave it out")
+	}
+	return nil
+}
+
+// targetVersion returns that of the target from which the plan was made, or 0.
+func (p *Plan) targetVersion(f *Flags) int {
+	if p.saved != nil {
+		return targetVersions[p.saved.file.Format]
+	}
+	return f.TargetVersion
+}
+
+func (p *Plan) replaceHotfixes(f *Flags) []string {
+	if p.saved != nil {
+		return p.saved.file.ReplaceHotfixes
+	}
+	return f.replaceHotfixes
+}
+
+// hotfixReport has what a plan does to the writes that no target has made.
+type hotfixReport struct {
+	found     []*hotfix
+	corrected []string // see hotfixSearch.corrected
+	revision  uint64   // of the store when it was read
+}
+
+// hotfix is the last write of a key that a plan changes. It is also a field of a change in JSON.
+type hotfix struct {
+	Verdict  verdict     `json:"verdict"`
+	Refused  bool        `json:"refused"`
+	Revision uint64      `json:"revision"`
+	Author   string      `json:"author"`
+	Person   wire.Person `json:"person,omitzero"`
+	Reason   string      `json:"reason,omitempty"`
+	At       string      `json:"at,omitempty"`
+
+	key, name string // with and without the prefix
+	version   uint64 // to which the plan returns the key; 0 if it deletes the key
+}
+
+func newHotfix(prefix string, c tree.Change, v verdict, w keyWrite, past keyPast) *hotfix {
+	h := &hotfix{Verdict: v, Revision: w.Revision, Author: w.Author, Person: w.Person, Reason: w.Reason, At: w.At, key: prefix + c.Key, name: c.Key}
+	if i := slices.IndexFunc(past.writes, func(w keyWrite) bool { return w.isPlanned }); i >= 0 && !past.deletes {
+		h.version = past.writes[i].Version
+	}
+	return h
+}
+
+func (h *hotfix) isCalled(key string) bool { return key == h.key || key == h.name }
+
+func (h *hotfix) byline() string {
+	return fmt.Sprintf("by %s, %s%s", term.Printable(h.Person.As(h.Author)), h.At, term.Mark(h.Reason != "", ": "+term.Printable(h.Reason)))
+}
+
+// byName returns the hotfixes by their keys without the prefix. r may be nil.
+func (r *hotfixReport) byName() map[string]*hotfix {
+	named := map[string]*hotfix{}
+	if r != nil {
+		for _, h := range r.found {
+			named[h.name] = h
+		}
+	}
+	return named
+}
+
+// CheckHotfixes sets Refused if the plan of a target would revert a hotfix. It returns an error if it can't find out.
+func (p *Plan) CheckHotfixes(ctx context.Context, a *cli.App, f *Flags) (err error) {
+	if p.targetVersion(f) < protectingVersion || len(p.Changes) == 0 || p.Refused != nil {
+		return nil
+	}
+	defer a.Progress.Show("looking for hotfixes under " + p.Have.Prefix)()
+	if p.hotfixes, err = p.findHotfixes(ctx); err != nil {
+		return failedCheck(err)
+	}
+	var refused []*hotfix
+	for _, h := range p.hotfixes.found {
+		h.Refused = h.Verdict == revertsHotfix && !slices.ContainsFunc(p.replaceHotfixes(f), h.isCalled)
+		if h.Refused {
+			refused = append(refused, h)
+		}
+	}
+	if len(refused) > 0 {
+		p.Refused = p.refuseHotfixes(a, refused)
+	}
+	return nil
+}
+
+// CheckHotfixesAgain repeats CheckHotfixes under the lock. reviewed is the plan from before, and may be p itself.
+func (p *Plan) CheckHotfixesAgain(ctx context.Context, a *cli.App, f *Flags, reviewed *Plan) error {
+	earlier := reviewed.hotfixes
+	if earlier == nil {
+		return nil
+	}
+	unchanged, err := pastReader{plan: p}.isUnchangedSince(ctx, earlier.revision)
+	if err != nil {
+		return failedCheck(err)
+	}
+	// A change between the reads of the tree and of its history gives the plan other keys.
+	if unchanged && p.hasKeysOf(reviewed) {
+		p.hotfixes = earlier
+		return nil
+	}
+	if err := p.CheckHotfixes(ctx, a, f); err != nil || p.Refused != nil {
+		return err
+	}
+	for _, h := range p.hotfixes.byName() {
+		if h.Verdict == revertsHotfix && h.Revision > earlier.revision { // whoever gave the flag has not seen this one
+			return &trees.OutdatedError{
+				Prefix: p.Have.Prefix,
+				Wrong:  fmt.Sprintf("%s has got another hotfix meanwhile, %s", term.Printable(h.key), h.byline()),
+				Advice: "Nothing was applied. Check it before you run the command again.",
+			}
+		}
+	}
+	return nil
+}
+
+func (p *Plan) hasKeysOf(other *Plan) bool {
+	return slices.EqualFunc(p.Changes, other.Changes, func(a, b tree.Change) bool { return a.Key == b.Key })
+}
+
+func failedCheck(err error) error {
+	return fmt.Errorf("nothing was changed, because the search for hotfixes failed: %w", err)
+}
+
+// refuseHotfixes returns the error that names the hotfixes, and the three ways on.
+func (p *Plan) refuseHotfixes(a *cli.App, refused []*hotfix) error {
+	what := "a hotfix"
+	if len(refused) > 1 {
+		what = fmt.Sprintf("the hotfixes of %d keys", len(refused))
+	}
+	var named, rollbacks, flags []string
+	for _, h := range refused[:min(len(refused), namedHotfixes)] {
+		named = append(named, fmt.Sprintf("  %s: %s", term.Printable(h.key), h.byline()))
+		rollback := a.Flags.Suggest("delete", h.key)
+		if h.version != 0 {
+			rollback = a.Flags.Suggest("rollback", h.key, cli.VersionName(h.version))
+		}
+		rollbacks = append(rollbacks, "  "+term.Printable(rollback))
+		flags = append(flags, "--"+ReplaceHotfixFlag+" "+term.Printable(shell.Word(h.key)))
+	}
+	if more := len(refused) - namedHotfixes; more > 0 {
+		named = append(named, fmt.Sprintf("  ... and %d more, which fencekv diff --full shows", more))
+	}
+	lines := slices.Concat(
+		[]string{"this plan would revert " + what + ". Nothing was changed"}, named,
+		[]string{"To keep a hotfix, put its value into the file, or make the same delete there.", "To end it, roll it back:"}, rollbacks,
+		[]string{"To let the plan replace it, " + term.Mark(p.saved != nil, "make a new plan and ") + "pass:", "  " + strings.Join(flags, " ")},
+	)
+	return errors.New(strings.Join(lines, "\n"))
+}
+
+// whyNotRefused ends the warning of a hotfix that a plan replaces.
+var whyNotRefused = map[verdict]string{
+	revertsHotfix:   "--replace-hotfix allows it",
+	setsNewValue:    "the file has a new value for it",
+	changesPassword: "passwords are not compared",
+	lacksHistory:    "its history is too short to compare",
+	precedesRestore: "it was written before a restore",
+	precedesTargets: "it is older than all known writes of a target",
+}
+
+// noteReport warns of the hotfixes that don't refuse the plan, unless an earlier report has them. That may be nil.
+func (p *Plan) noteReport(a *cli.App, earlier *hotfixReport) {
+	known := earlier.byName()
+	var lines []string
+	for _, h := range p.hotfixes.found {
+		isKnown := known[h.name] != nil && known[h.name].Revision == h.Revision
+		if !h.Refused && !isKnown {
+			lines = append(lines, fmt.Sprintf("  %s: %s (%s)", term.Printable(h.name), h.byline(), whyNotRefused[h.Verdict]))
+		}
+	}
+	noteReplaced(a, "what was written without a target", lines)
+}
+
+// noteUnusedKeys warns of the keys of ReplaceHotfixFlag that make no difference. Left in a pipeline, they would
+// revert the next hotfix.
+func (p *Plan) noteUnusedKeys(a *cli.App, f *Flags) {
+	for _, key := range p.replaceHotfixes(f) {
+		if !slices.ContainsFunc(p.hotfixes.found, func(h *hotfix) bool { return h.isCalled(key) }) {
+			cli.Notef(a, "warning: --replace-hotfix names %s, but this plan replaces no hotfix of that key\n", term.Printable(key))
+		}
+	}
+}
