@@ -95,6 +95,7 @@ final class Adapter implements Platform {
       case "hold" -> hold(kv.lock("k", lock.withTtl(Duration.ofSeconds(6))));
       case "follow" -> closeLater(order, kv.config(ConfigOptions.of("k/").withName("adapter"),
           ConfigDocument::toMap)::close);
+      case "health" -> followWithHealth(order);
       case "register" -> closeLater(order, kv.register("k", "")::close);
       case "keep" -> closeLater(order, kv.lock("k")::close);
       default -> throw new IllegalArgumentException(order.toString());
@@ -104,6 +105,35 @@ final class Adapter implements Platform {
   private void closeLater(Json order, Runnable close) {
     await(order.number("forMs"), () -> false);
     close.run();
+  }
+
+  private void followWithHealth(Json order) {
+    var options = ConfigOptions.of("k/").withName("adapter").withHealth(this::checkHealth);
+    if (order.number("withinMs") > 0) {
+      options = options.withHealthyWithin(Duration.ofMillis(order.number("withinMs")));
+    }
+    LiveConfig<?> config = kv.config(options, document -> {
+      if (document.toMap().containsKey("bad")) {
+        throw new IllegalArgumentException("bad");
+      }
+      return document;
+    });
+    if (order.number("stoppingMs") > 0) {
+      await(order.number("stoppingMs"), () -> false);
+      config.stopping();
+    }
+    await(order.number("forMs") - order.number("stoppingMs"), () -> false);
+    config.close();
+  }
+
+  // It ignores interrupts, like a function that hangs.
+  private boolean checkHealth() throws IOException, UnhealthyException {
+    Json reply = ask(Map.of("check", true));
+    await(reply.number("afterMs"), () -> false);
+    if (!reply.text("fault").isEmpty()) {
+      throw new UnhealthyException(reply.text("body"));
+    }
+    return true;
   }
 
   private void watch(String prefix) {

@@ -17,9 +17,7 @@ import (
 // one. client/DESIGN.md has the rules.
 
 // lacksHealthCheck names the tests of the clients that have no health check yet.
-var lacksHealthCheck = []string{
-	"TestJava",
-}
+var lacksHealthCheck = []string{}
 
 // healthCase follows a layer with a health check. Times are seconds.
 type healthCase struct {

@@ -15,9 +15,10 @@ public final class ConfigOptions {
   private final boolean strictCache;
   private final boolean manualReady;
   private final long retryCheckFor; // in ms
+  private final HealthOptions health;
 
   private ConfigOptions(List<String> layers, List<String> optional, String name, Path cache,
-      boolean strictCache, boolean manualReady, long retryCheckFor) {
+      boolean strictCache, boolean manualReady, long retryCheckFor, HealthOptions health) {
     this.layers = layers;
     this.optional = optional;
     this.name = name;
@@ -25,6 +26,7 @@ public final class ConfigOptions {
     this.strictCache = strictCache;
     this.manualReady = manualReady;
     this.retryCheckFor = retryCheckFor;
+    this.health = health;
   }
 
   /** Names the layers, which are prefixes that end in a slash. A later one overrides the others. */
@@ -38,7 +40,7 @@ public final class ConfigOptions {
         throw new IllegalArgumentException("the layer " + Json.quote(layer) + " must end in /");
       }
     }
-    return new ConfigOptions(all, List.of(), "", null, false, false, 0);
+    return new ConfigOptions(all, List.of(), "", null, false, false, 0, HealthOptions.NONE);
   }
 
   /** Lets some of the layers be empty. Any other empty layer is an error. */
@@ -49,14 +51,14 @@ public final class ConfigOptions {
       }
     }
     return new ConfigOptions(
-        layers, List.of(mayBeEmpty), name, cache, strictCache, manualReady, retryCheckFor);
+        layers, List.of(mayBeEmpty), name, cache, strictCache, manualReady, retryCheckFor, health);
   }
 
   /** Sets what rollouts call this consumer. By default, that is its host and its process ID. */
   public ConfigOptions withName(String consumer) {
     Objects.requireNonNull(consumer, "name");
     return new ConfigOptions(
-        layers, optional, consumer, cache, strictCache, manualReady, retryCheckFor);
+        layers, optional, consumer, cache, strictCache, manualReady, retryCheckFor, health);
   }
 
   /**
@@ -64,8 +66,8 @@ public final class ConfigOptions {
    * The file is not encrypted, and only its owner can read it.
    */
   public ConfigOptions withCache(Path file) {
-    return new ConfigOptions(
-        layers, optional, name, file.toAbsolutePath(), strictCache, manualReady, retryCheckFor);
+    return new ConfigOptions(layers, optional, name, file.toAbsolutePath(), strictCache,
+        manualReady, retryCheckFor, health);
   }
 
   /**
@@ -73,7 +75,8 @@ public final class ConfigOptions {
    * production. By default, that is only a warning.
    */
   public ConfigOptions withStrictCache() {
-    return new ConfigOptions(layers, optional, name, cache, true, manualReady, retryCheckFor);
+    return new ConfigOptions(
+        layers, optional, name, cache, true, manualReady, retryCheckFor, health);
   }
 
   /**
@@ -81,7 +84,8 @@ public final class ConfigOptions {
    * learns only during its startup whether the document works.
    */
   public ConfigOptions withManualReady() {
-    return new ConfigOptions(layers, optional, name, cache, strictCache, true, retryCheckFor);
+    return new ConfigOptions(
+        layers, optional, name, cache, strictCache, true, retryCheckFor, health);
   }
 
   /**
@@ -95,7 +99,25 @@ public final class ConfigOptions {
       throw new IllegalArgumentException("the time for retries of a check must not be negative");
     }
     return new ConfigOptions(
-        layers, optional, name, cache, strictCache, manualReady, time.toMillis());
+        layers, optional, name, cache, strictCache, manualReady, time.toMillis(), health);
+  }
+
+  /**
+   * Keeps asking whether your program works, from a second after it is ready. Call
+   * {@link LiveConfig#stopping} when a shutdown begins.
+   */
+  public ConfigOptions withHealth(HealthCheck check) {
+    return new ConfigOptions(layers, optional, name, cache, strictCache, manualReady, retryCheckFor,
+        health.withCheck(check));
+  }
+
+  /**
+   * Sets how long the health check may fail after the start or a new value, before that is a
+   * refusal. The default is a minute.
+   */
+  public ConfigOptions withHealthyWithin(Duration time) {
+    return new ConfigOptions(layers, optional, name, cache, strictCache, manualReady, retryCheckFor,
+        health.withTime(time));
   }
 
   List<String> layers() {
@@ -120,6 +142,10 @@ public final class ConfigOptions {
 
   long retryCheckFor() {
     return retryCheckFor;
+  }
+
+  HealthOptions health() {
+    return health;
   }
 
   boolean hasManualReady() {

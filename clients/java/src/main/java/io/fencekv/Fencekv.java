@@ -228,7 +228,20 @@ public final class Fencekv extends KeyWriter implements AutoCloseable {
    */
   public <T> LiveConsumer<T> follow(String prefix, String name, Function<? super Tree, T> use) {
     Objects.requireNonNull(use, "use");
-    return new LiveConsumer<>(this, tasks, prefix, name, use).start();
+    return new LiveConsumer<>(this, tasks, prefix, name, use, HealthOptions.NONE).start();
+  }
+
+  /**
+   * Is like {@link #follow(String, String, Function)}, with a health check.
+   *
+   * @param healthyWithin how long the check may fail for new keys, before that is a refusal. A
+   *     minute suits most programs
+   */
+  public <T> LiveConsumer<T> follow(String prefix, String name, Function<? super Tree, T> use,
+      HealthCheck check, Duration healthyWithin) {
+    Objects.requireNonNull(use, "use");
+    HealthOptions health = HealthOptions.NONE.withCheck(check).withTime(healthyWithin);
+    return new LiveConsumer<>(this, tasks, prefix, name, use, health).start();
   }
 
   /** Watches the keys that begin with a prefix, from now on. */

@@ -19,7 +19,7 @@ import java.util.function.Supplier;
  * for and admit in stages. It keeps the last good value through outages and bad changes.
  *
  * <p>Any thread may use it. Checks and listeners never run at the same time. They may call get,
- * problem and close, but no other method.
+ * problem, stopping and close, but no other method.
  */
 public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
   private static final String STOPPED = "a configuration gets no more changes";
@@ -51,7 +51,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     this.platform = caller.platform();
     this.tasks = tasks;
     this.options = options;
-    this.reporter = new Reporter(caller, tasks, options.layers(), options.name());
+    this.reporter = new Reporter(caller, tasks, options.layers(), options.name(), options.health());
     this.source = new ConfigSource(caller, options, reporter.key());
     this.shortages = new ShortageRetries(platform);
     this.cache = new ConfigCache(options, caller.routes().endpoints());
@@ -159,6 +159,14 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
   }
 
   /**
+   * Says that a shutdown has begun. That ends the health checks, so that a drain is not taken for
+   * sickness. The updates continue until close.
+   */
+  public void stopping() {
+    reporter.stopChecks();
+  }
+
+  /**
    * Stops the updates, and waits up to 3 seconds to remove the report. Rollouts take that for an
    * orderly exit. It also happens when the client is closed, or a signal ends the JVM.
    */
@@ -179,6 +187,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     tasks.add(this, this::stopUpdates, this::close);
     boolean started = false;
     try {
+      reporter.startChecker();
       do {
         source.read(Traffic.PROMPT).or(this::dueRetry).ifPresent(this::receive);
         if (values.isEmpty()) {
@@ -396,7 +405,8 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
 
   private void checkOutsideCallback() {
     if (lock.isHeldByCurrentThread()) {
-      throw new IllegalStateException("a check or a listener may only call get, problem and close");
+      throw new IllegalStateException(
+          "a check or a listener may only call get, problem, stopping and close");
     }
   }
 

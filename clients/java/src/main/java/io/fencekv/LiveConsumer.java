@@ -30,14 +30,14 @@ public final class LiveConsumer<T> implements Supplier<T>, AutoCloseable {
   private volatile boolean closed;
   private Tree shown; // only the thread that makes the steps uses it
 
-  LiveConsumer(
-      Fencekv kv, Tasks tasks, String prefix, String name, Function<? super Tree, T> use) {
+  LiveConsumer(Fencekv kv, Tasks tasks, String prefix, String name, Function<? super Tree, T> use,
+      HealthOptions health) {
     this.platform = kv.caller().platform();
     this.tasks = tasks;
     this.prefix = prefix;
     this.use = use;
     this.shortages = new ShortageRetries(platform);
-    this.reporter = new Reporter(kv.caller(), tasks, List.of(prefix), name);
+    this.reporter = new Reporter(kv.caller(), tasks, List.of(prefix), name, health);
     this.admission = new Admission(kv.caller(), prefix, reporter.key());
     this.stored = kv.follow(prefix);
   }
@@ -52,6 +52,14 @@ public final class LiveConsumer<T> implements Supplier<T>, AutoCloseable {
   public Optional<FencekvException> problem() {
     return trouble.current().or(stored::problem).or(admission::problem)
         .or(() -> Optional.ofNullable(refusal));
+  }
+
+  /**
+   * Says that a shutdown has begun. That ends the health checks, so that a drain is not taken for
+   * sickness. The updates continue until close.
+   */
+  public void stopping() {
+    reporter.stopChecks();
   }
 
   /**
@@ -74,6 +82,7 @@ public final class LiveConsumer<T> implements Supplier<T>, AutoCloseable {
     termination.register();
     boolean started = false;
     try {
+      reporter.startChecker();
       while (shown == null || refusal != null) {
         if (!step()) {
           throw new UnavailableException("the wait for usable keys was interrupted", refusal);

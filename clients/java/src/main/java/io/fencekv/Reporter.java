@@ -6,24 +6,28 @@ import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.locks.ReentrantLock;
 
-/** Keeps the newest report of a consumer in a registered key. */
+/**
+ * Keeps the newest report of a consumer in a registered key. A report combines what the program
+ * says about its values with the phase of its health check.
+ */
 final class Reporter {
   private final Caller caller;
   private final Tasks tasks;
   private final String key;
   private volatile boolean started;
-  private volatile boolean lastWasHealthy;
-
-  // Of a document's reports, which one thread sends at a time.
-  private String store;
-  private long failed; // the first revision that was refused since it was healthy
+  private volatile boolean lastWasHealthy; // by what the program has said
+  private final HealthChecker checker;
 
   private final ReentrantLock lock = new ReentrantLock(); // guards the rest
+  private Statement said; // null before the first
+  private HealthState.Phase publishedPhase;
+  private String store;
+  private long failed; // the first revision that was refused since it was healthy
   private Map<String, Object> report;
   private Registration registration; // null before the first report
   private boolean closed;
 
-  Reporter(Caller caller, Tasks tasks, List<String> prefixes, String name) {
+  Reporter(Caller caller, Tasks tasks, List<String> prefixes, String name, HealthOptions health) {
     this.caller = caller;
     this.tasks = tasks;
     this.key = "rollouts/" + prefixes.get(prefixes.size() - 1) + "@consumers/" + UUID.randomUUID();
@@ -33,8 +37,9 @@ final class Reporter {
             "a follower of " + Json.quote(prefix) + " can't report. Pass a prefix such as app/");
       }
     }
+    this.checker = new HealthChecker(caller.platform(), tasks, health, lock);
     this.report = Map.of("name", name, "prefixes", prefixes, "stages", true,
-        "startedMs", caller.platform().wall(), "running", 0);
+        "startedMs", caller.platform().wall(), "running", 0, "hasCheck", checker.hasCheck());
   }
 
   String key() {
@@ -46,47 +51,44 @@ final class Reporter {
     started = true;
   }
 
-  void send(String state, Admission.View view, String reason) {
-    send(state, view.tree().position().revision(), view.held(), Map.of("reason", reason));
+  /** Starts the thread of the health check. Its calls begin once the program says healthy. */
+  void startChecker() {
+    checker.start(() -> {
+      if (said != null && checker.phase() != publishedPhase) {
+        publish();
+      }
+    });
   }
 
-  /** Also says what was tried last, because a consumer is no canary for a change without effect. */
+  void stopChecks() {
+    checker.stop();
+  }
+
+  /** A node needs the history to tell whether a change has caused a sickness. */
+  void send(String state, Admission.View view, String reason) {
+    send(new Statement(state, view.tree().position(), view.held(), reason, checker.hasCheck()));
+  }
+
   void send(String state, ConfigSource.Answer answer, String reason) {
-    long revision = answer.position().revision();
-    var more = new HashMap<String, Object>();
-    if (!answer.position().storeId().equals(store)) { // the old revisions mean nothing there
-      failed = 0;
-      more.putAll(Map.of("running", 0, "runningHeld", List.of(), "tried", Map.of("revision", 0)));
-    }
-    if ("healthy".equals(state)) {
-      failed = 0;
-    } else {
-      more.put("tried", Map.of("revision", revision, "held", answer.held()));
-    }
-    if ("refused".equals(state) && failed == 0) {
-      failed = revision;
-    }
-    more.putAll(Map.of("reason", reason, "failed", failed));
-    send(state, revision, answer.held(), more);
-    store = answer.position().storeId();
+    send(new Statement(state, answer.position(), answer.held(), reason, true));
   }
 
   /** Waits a moment for the store unless all is well, so that a crash counts against the keys. */
-  private void send(String state, long revision, List<?> held, Map<String, ?> more) {
-    var fields = new HashMap<String, Object>(more);
-    fields.putAll(Map.of("state", state, "revision", revision, "held", held));
-    boolean healthy = "healthy".equals(state);
-    if (healthy) {
-      fields.putAll(Map.of("running", revision, "runningHeld", held));
-    }
+  private void send(Statement next) {
     Registration updated;
     lock.lock();
     try {
-      updated = update(fields, healthy);
+      if (closed) {
+        return;
+      }
+      said = next;
+      lastWasHealthy = next.isHealthy();
+      checker.noteSaid(next.state());
+      updated = publish();
     } finally {
       lock.unlock();
     }
-    if (updated != null && !healthy) {
+    if (updated != null && !next.isHealthy()) {
       updated.awaitPut();
     }
   }
@@ -104,6 +106,7 @@ final class Reporter {
   }
 
   void close() {
+    checker.stop();
     lock.lock();
     try {
       closed = true;
@@ -115,15 +118,61 @@ final class Reporter {
     }
   }
 
-  /** Returns null if there was nothing to write. */
+  /** Makes the newest report. Returns null if there was nothing to write. */
+  private Registration publish() {
+    HealthState.Phase phase = checker.phase();
+    String state = combine(phase);
+    boolean healthy = "healthy".equals(state);
+    boolean sick = said.isHealthy() && phase == HealthState.Phase.SICK;
+    long revision = said.position().revision();
+    var fields = new HashMap<String, Object>();
+    if (said.withHistory()) {
+      addHistory(fields, state);
+    }
+    fields.putAll(Map.of("state", state, "revision", revision, "held", said.held(), "sick", sick,
+        "reason", sick ? "fails its health check: " + checker.failure() : said.reason()));
+    if (healthy) {
+      fields.putAll(Map.of("running", revision, "runningHeld", said.held()));
+    }
+    Registration updated = update(fields, healthy);
+    store = said.position().storeId();
+    publishedPhase = phase;
+    return updated;
+  }
+
+  /** Returns the state to report. A refusal of values wins. */
+  private String combine(HealthState.Phase phase) {
+    if (!said.isHealthy() || phase == HealthState.Phase.WELL) {
+      return said.state();
+    }
+    return phase == HealthState.Phase.SICK ? "refused" : "trying";
+  }
+
+  /** Adds the first failure, and the last trial. A change without effect makes nobody a canary. */
+  private void addHistory(Map<String, Object> fields, String state) {
+    long revision = said.position().revision();
+    if (!said.position().storeId().equals(store)) { // the old revisions mean nothing there
+      failed = 0;
+      fields.putAll(Map.of("running", 0, "runningHeld", List.of(), "tried", Map.of("revision", 0)));
+    }
+    if (!said.isHealthy()) { // sickness is no trial
+      fields.put("tried", Map.of("revision", revision, "held", said.held()));
+    }
+    if ("healthy".equals(state)) {
+      failed = 0;
+    } else if ("refused".equals(state) && failed == 0) {
+      failed = revision;
+    }
+    fields.put("failed", failed);
+  }
+
   private Registration update(Map<String, Object> fields, boolean healthy) {
     var next = new HashMap<>(report);
     next.putAll(fields);
-    next.values().removeIf(value -> "".equals(value) || List.of().equals(value));
+    next.values().removeIf(List.of("", List.of(), false)::contains);
     if (closed || next.equals(report)) {
       return null;
     }
-    lastWasHealthy = healthy;
     if (registration == null) {
       registration = Registration.ofReport(caller, key, Json.write(next), !healthy)
           .withFarewell(this::farewell).start(tasks);
@@ -136,5 +185,13 @@ final class Reporter {
 
   private String farewell() {
     return started || lastWasHealthy || Termination.isUnderWay() ? "the consumer has stopped" : "";
+  }
+
+  /** What the program says about its values. */
+  private record Statement(
+      String state, Position position, List<?> held, String reason, boolean withHistory) {
+    boolean isHealthy() {
+      return "healthy".equals(state);
+    }
   }
 }
