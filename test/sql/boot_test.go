@@ -36,6 +36,14 @@ func TestBootBare(t *testing.T) {
 	checkHas(t, s.shell("fencekv rollout status bare/"), "bare-1")
 }
 
+// If this fails, a change that turns a health group down stays, or a drain undoes a good one.
+func TestBootGroups(t *testing.T) {
+	s := newBootStage(t, 1)
+	s.runsWith = jvm.BootJars(jvm.BootLogging, `spring-boot-(actuator|actuator-autoconfigure|health|servlet|tomcat|web-server)`,
+		`spring-web`, `tomcat-embed-core`, `jakarta.annotation-api`, `jackson-annotations`)
+	s.runCases("Groups")
+}
+
 // If this fails, Hibernate writes without a token, or the starter breaks something that uses Boot's pool.
 func TestBootTables(t *testing.T) {
 	const tables = "CREATE TABLE notes (id varchar(20)); CREATE TABLE drafts (id varchar(20), body varchar(20));"

@@ -10,6 +10,11 @@ final class Bare extends Cases {
   @Import(Checkout.class)
   static class Application {}
 
+  public void healthGroupNeedsActuator() {
+    fails("needs Actuator's health endpoint",
+        () -> start(Application.class, "limits.items=1", "fencekv.health-group=readiness"));
+  }
+
   public void followsChanges() throws Exception {
     shell("fencekv put bare/limits/items 1");
     var app = start(Application.class, "spring.config.import=fencekv:bare/",

@@ -44,6 +44,13 @@ public final class FencekvAutoConfiguration {
   }
 
   @Bean
+  @Lazy(false) // an unknown group must fail the start
+  HealthGroup fencekvHealthGroup(
+      ConfigurableApplicationContext context, FencekvProperties settings) {
+    return new HealthGroup(context, settings.groupName());
+  }
+
+  @Bean
   static Fencing fencekvFencing(Environment environment, ConfigurableListableBeanFactory beans) {
     return new Fencing(FencekvProperties.strictlyFrom(Binder.get(environment)), beans);
   }

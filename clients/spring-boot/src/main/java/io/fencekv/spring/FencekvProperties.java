@@ -35,6 +35,8 @@ import org.springframework.util.StringUtils;
  * @param cacheDir Folder for the last good configuration.
  * @param strictCache Whether to refuse a cache that was written for none of the nodes in addr.
  * @param consumer What rollouts call this instance. By default, its host and process ID.
+ * @param healthGroup Actuator's health group that tells rollouts whether this instance works.
+ * @param healthyWithin How long that group may fail after the start or a change.
  * @param fencedLocks Locks that protect tables. A name that ends in a slash covers all below it.
  * @param dataSource Names of the pools' beans, whose connections carry the tokens of those locks.
  * @param strictFencing Whether executors pass on leases, and a gap in the fencing stops the start.
@@ -59,6 +61,8 @@ record FencekvProperties(
     String cacheDir,
     @DefaultValue("false") Boolean strictCache,
     @DefaultValue("") String consumer,
+    String healthGroup,
+    @DefaultValue("60s") Duration healthyWithin,
     @DefaultValue List<String> fencedLocks,
     @DefaultValue("dataSource") List<String> dataSource,
     @DefaultValue("false") Boolean strictFencing,
@@ -100,6 +104,10 @@ record FencekvProperties(
 
   Optional<String> bundleName() {
     return given(sslBundle);
+  }
+
+  Optional<String> groupName() {
+    return given(healthGroup);
   }
 
   Optional<Path> cacheFolder() {

@@ -67,6 +67,12 @@ final class ImportLifecycle implements ApplicationListener<ApplicationEvent> {
     if (!used.strictCache().equals(meant.strictCache())) {
       throw setTooLate("fencekv.strict-cache", layers);
     }
+    if (!used.groupName().equals(meant.groupName())) {
+      throw setTooLate("fencekv.health-group", layers);
+    }
+    if (!used.healthyWithin().equals(meant.healthyWithin())) {
+      throw setTooLate("fencekv.healthy-within", layers);
+    }
   }
 
   private static IllegalStateException setTooLate(String setting, ImportedLayers layers) {

@@ -3,8 +3,10 @@ package io.fencekv.spring;
 import io.fencekv.ConfigOptions;
 import io.fencekv.Fencekv;
 import io.fencekv.FencekvException;
+import io.fencekv.HealthCheck;
 import io.fencekv.LiveConfig;
 import io.fencekv.UnavailableException;
+import io.fencekv.UnhealthyException;
 import java.time.Duration;
 import java.util.Map;
 import java.util.Optional;
@@ -26,12 +28,14 @@ final class ImportedLayers {
   private final Optional<String> folderProblem;
   private final Map<String, Object> first;
   private final AtomicReference<Map<String, Object>> accepted;
+  private final AtomicReference<HealthCheck> check = new AtomicReference<>(); // set by a bean
 
   private ImportedLayers(ImportLocation location, ConfigOptions options) {
     this.location = location;
+    ConfigOptions checked = withHealth(options);
     this.folderProblem = location.makeCacheFolder();
     this.client = location.settings().newClient(location.tls());
-    this.follower = location.isEnabled() ? startFollower(options) : Optional.empty();
+    this.follower = location.isEnabled() ? startFollower(checked) : Optional.empty();
     this.first = follower.map(LiveConfig::get).orElse(Map.of());
     this.accepted = new AtomicReference<>(first);
   }
@@ -125,8 +129,30 @@ final class ImportedLayers {
     });
   }
 
+  /** Reports whether it has taken the check. A parent context's own check comes first. */
+  boolean offerCheck(HealthCheck offered) {
+    return check.compareAndSet(null, offered);
+  }
+
+  void stopChecks() {
+    follower.ifPresent(LiveConfig::stopping);
+  }
+
   void close() {
     client.close();
+  }
+
+  private ConfigOptions withHealth(ConfigOptions options) {
+    FencekvProperties settings = location.settings();
+    return settings.groupName().isEmpty() ? options
+        : options.withHealth(this::isHealthy).withHealthyWithin(settings.healthyWithin());
+  }
+
+  private boolean isHealthy() throws Exception {
+    if (check.get() == null) { // a test of one slice of the application must still start
+      throw new UnhealthyException("fencekv.health-group needs the starter's auto-configuration");
+    }
+    return check.get().isHealthy();
   }
 
   private Optional<LiveConfig<Map<String, Object>>> startFollower(ConfigOptions options) {
