@@ -36,6 +36,7 @@ var life = []struct {
 // If this fails, an event of ordinary life has different results in the clients, the starter and exec.
 // TestConfig has the cases that only clients have.
 func TestLife(t *testing.T) {
+	t.Parallel()
 	production := startConfigNode(t)
 	local := harness.Start(t, 1).Nodes[0]
 	harness.Await(t, "cluster level 4", func() bool { return local.Status(t).Level >= 4 })

@@ -33,6 +33,7 @@ var configPrograms = map[string]func(t *testing.T, env []string) *exec.Cmd{
 
 // If this fails, programs in two languages get different configurations, or treat a rollout differently.
 func TestConfig(t *testing.T) {
+	t.Parallel()
 	node := startConfigNode(t)
 	for language, program := range configPrograms {
 		t.Run(language, func(t *testing.T) {

@@ -48,6 +48,7 @@ for (const prefix of prefixes) {
 
 // If this fails, a program in another language gets other names, values or types than the file had.
 func TestClientsGetTheDocument(t *testing.T) {
+	t.Parallel()
 	args := []string{harness.Start(t, 1).Nodes[0].Endpoint()}
 	var want []any
 	for _, format := range documents.Formats() {

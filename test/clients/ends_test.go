@@ -10,6 +10,7 @@ import (
 
 // If this fails, a deployment that stops a program undoes somebody's rollout, or a crash doesn't.
 func TestConsumerEnds(t *testing.T) {
+	t.Parallel()
 	node := startConfigNode(t)
 	try := func(t *testing.T, ways string, program func(t *testing.T, env []string, args ...string) *exec.Cmd, file string) {
 		for way := range strings.FieldsSeq(ways) {
@@ -35,6 +36,7 @@ func TestConsumerEnds(t *testing.T) {
 
 // If this fails, a program that keeps ending with an exception counts as healthy for longer than one under exec.
 func TestSecondExceptionIsCrashLoop(t *testing.T) {
+	t.Parallel()
 	node := startConfigNode(t)
 	try := func(t *testing.T, program func(t *testing.T, env []string, args ...string) *exec.Cmd, file string) {
 		s := newConfigService(t, node)

@@ -14,6 +14,7 @@ import (
 // If this fails, the command in docs/develop/javascript.md doesn't install the client from a git URL, or
 // installs another package than a checkout does.
 func TestJavaScriptInstallsFromGit(t *testing.T) {
+	t.Parallel()
 	if _, err := exec.LookPath("npm"); err != nil {
 		t.Skip("needs npm: apt-get install npm")
 	}
@@ -35,6 +36,7 @@ func TestJavaScriptInstallsFromGit(t *testing.T) {
 
 // If this fails, the command in docs/develop/python.md doesn't install the client from a git URL.
 func TestPythonInstallsFromGit(t *testing.T) {
+	t.Parallel()
 	tools, project := pythonWithTools(t), t.TempDir()
 	runIn(t, project, tools, "-m", "pip", "--isolated", "install", "--no-index", "--no-build-isolation", "--no-cache-dir",
 		"--target", ".", gitSource(t, "develop/python.md"))

@@ -14,6 +14,7 @@ import (
 // If this fails, a job that a shutdown hook has stopped counts as done, and nobody finishes it.
 // Or one that the hook has let finish runs again.
 func TestJavaJobIsStopped(t *testing.T) {
+	t.Parallel()
 	node := harness.Start(t, 1).Nodes[0]
 	record := func(job string) string { return string(node.Send(t, "GET", wire.RouteKV+"/"+job, nil, nil).Body) }
 	cmd := java(t, []string{"FENCEKV_ADDR=" + node.URL}, "io.fencekv.StoppedJobProgram")

@@ -34,6 +34,7 @@ func TestJavaScript(t *testing.T) {
 // If this fails, the type declarations don't fit the module, the answers of a node, the stories or
 // the examples.
 func TestJavaScriptTypes(t *testing.T) {
+	t.Parallel()
 	if _, err := exec.LookPath("tsc"); err != nil {
 		t.Skip("needs TypeScript: apt-get install node-typescript")
 	}

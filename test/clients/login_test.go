@@ -123,6 +123,7 @@ func TestLoginAgain(t *testing.T) {
 // If this fails, a job that gets its token from a call can't log in, or a failure of that call is
 // permanent, ends a watch, leaves a write in doubt or shows the token. Or each thread logs in by itself.
 func TestLoginWithFunction(t *testing.T) {
+	t.Parallel()
 	i, node := issuer.Start(t), harness.StartProtected(t, 1).Nodes[0]
 	harness.Decode[wire.AccessChanged](t, node.Send(t, "POST", wire.RouteAccess, nil, wire.AccessChange{
 		Issuers:    []wire.Issuer{{Name: "ci", URL: i.URL, Audience: issuer.Audience, Mappings: []wire.Mapping{{Subject: "job", Principal: "job"}}}},

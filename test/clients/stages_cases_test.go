@@ -55,6 +55,7 @@ type stageReport struct {
 
 // If this fails, a follower in another language uses a change before its stage, or misleads the rollout.
 func TestStageCases(t *testing.T) {
+	t.Parallel()
 	var cases []struct {
 		Name  string
 		Steps []stageStep

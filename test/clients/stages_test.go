@@ -214,6 +214,7 @@ func (s *stagedService) accept(mode string, consumers ...*consumer) {
 
 // If this fails, a bad value gets past a canary in another language, or a good one never arrives.
 func TestStagedApply(t *testing.T) {
+	t.Parallel()
 	for _, language := range consumerLanguages {
 		t.Run(language, func(t *testing.T) {
 			s, staged := startStagedService(t), []string{"--rollout", "--stages", "1"}

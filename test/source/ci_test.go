@@ -116,7 +116,7 @@ func TestQuickAndFullCI(t *testing.T) {
 		if diff := cmp.Diff(want.stages, stagesThat("passed", output)); diff != "" {
 			t.Errorf("stages of .ci/run %s:\n%s", form, diff)
 		}
-		for _, call := range []string{"make test COUNT=1 RACE=" + want.race, "NAME=system RACE=" + want.race, "NAME=compat SHORT=" + want.short, "NAME=ui SHORT=" + want.short} {
+		for _, call := range []string{"make test COUNT=1 RACE=" + want.race, "NAME=system RACE=" + want.race + " SHORT=" + want.short, "NAME=compat SHORT=" + want.short, "NAME=ui SHORT=" + want.short} {
 			if !strings.Contains(output, call+"\n") {
 				t.Errorf(".ci/run %s doesn't call %q:\n%s", form, call, output)
 			}

@@ -63,28 +63,53 @@ func TestPython(t *testing.T) {
 }
 
 func TestJavaScript(t *testing.T) {
-	runJavaScript(t, "../../../clients/javascript/fencekv.js")
+	command := javaScriptAdapter(t, "../../../clients/javascript/fencekv.js")
+	runProgram(t, command[0], command[1:]...)
 }
 
-// The console loads the client as one file.
+// The console loads the client as one file. With -short, this has only the cases of single calls.
 func TestJavaScriptInOneFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "fencekv.mjs")
 	if err := os.WriteFile(file, []byte(javascript.Source), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	runJavaScript(t, file)
+	command := javaScriptAdapter(t, file)
+	if testing.Short() {
+		startProgram(t, command[0], command[1:]...).runCalls(t)
+	} else {
+		runProgram(t, command[0], command[1:]...)
+	}
 }
 
-func runJavaScript(t *testing.T, client string) {
+func javaScriptAdapter(t *testing.T, client string) []string {
 	command := counterparts.JavaScript(t).Run("adapter.js", client)
 	if _, err := exec.LookPath(command[0]); err != nil {
 		t.Skip("needs Node.js: apt-get install nodejs")
 	}
-	runProgram(t, command[0], command[1:]...)
+	return command
 }
 
 // runProgram runs all cases against an adapter that is a program.
 func runProgram(t *testing.T, name string, args ...string) {
+	p := startProgram(t, name, args...)
+	p.runCalls(t)
+	for _, c := range slices.Concat(loadCases, lossyCases, reportCases) {
+		p.run(t, c.name, func(t *testing.T) { runLoadCase(t, c, p.adapt) })
+	}
+	for _, c := range healthCases {
+		p.run(t, c.name, func(t *testing.T) { runHealthCase(t, c, p.adapt) })
+	}
+	runLossyProxy(t, func(_ *testing.T, run func(adapter)) { run(p.adapt) })
+}
+
+// adapterProgram is an adapter that runs as another process.
+type adapterProgram struct {
+	in     *json.Encoder
+	out    *json.Decoder
+	broken error
+}
+
+func startProgram(t *testing.T, name string, args ...string) *adapterProgram {
 	for _, dir := range []string{".", pythonSource + "/fencekv"} { // go test must see that its cached result depends on these
 		if _, err := os.ReadDir(dir); err != nil {
 			t.Fatal(err)
@@ -98,37 +123,35 @@ func runProgram(t *testing.T, name string, args ...string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Wait() }) // the end of the context has killed it
-	in, out := json.NewEncoder(stdin), json.NewDecoder(stdout)
-	var broken error
-	exchange := func(message any) (e event) {
-		if err := cmp.Or(in.Encode(message), out.Decode(&e)); err != nil {
-			broken, e.Outcome = fmt.Errorf("the adapter has failed: %w", err), "none"
-		}
-		return e
-	}
-	program := func(o order, network func(event) reply) event {
-		e := exchange(o)
-		for e.Outcome == "" {
-			e = exchange(network(e))
-		}
-		return e
-	}
+	return &adapterProgram{in: json.NewEncoder(stdin), out: json.NewDecoder(stdout)}
+}
+
+// runCalls runs the cases of single calls.
+func (p *adapterProgram) runCalls(t *testing.T) {
 	for _, c := range readCases(t) {
-		if t.Run(c.name, func(t *testing.T) { runCase(t, c, program) }); broken != nil {
-			t.Fatal(broken)
-		}
+		p.run(t, c.name, func(t *testing.T) { runCase(t, c, p.adapt) })
 	}
-	for _, c := range slices.Concat(loadCases, lossyCases, reportCases) {
-		t.Run(c.name, func(t *testing.T) { runLoadCase(t, c, program) })
-		if broken != nil {
-			t.Fatal(broken)
-		}
+}
+
+// run runs one case. If the program has broken, it ends the whole test.
+func (p *adapterProgram) run(t *testing.T, name string, test func(*testing.T)) {
+	t.Run(name, test)
+	if p.broken != nil {
+		t.Fatal(p.broken)
 	}
-	for _, c := range healthCasesFor(t) {
-		t.Run(c.name, func(t *testing.T) { runHealthCase(t, c, program) })
-		if broken != nil {
-			t.Fatal(broken)
-		}
+}
+
+func (p *adapterProgram) adapt(o order, network func(event) reply) event {
+	e := p.exchange(o)
+	for e.Outcome == "" {
+		e = p.exchange(network(e))
 	}
-	runLossyProxy(t, func(_ *testing.T, run func(adapter)) { run(program) })
+	return e
+}
+
+func (p *adapterProgram) exchange(message any) (e event) {
+	if err := cmp.Or(p.in.Encode(message), p.out.Decode(&e)); err != nil {
+		p.broken, e.Outcome = fmt.Errorf("the adapter has failed: %w", err), "none"
+	}
+	return e
 }

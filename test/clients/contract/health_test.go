@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 	"testing"
 
@@ -15,9 +14,6 @@ import (
 
 // If one of these cases fails, a rollout in that language spreads a change that breaks a service, or undoes a good
 // one. client/DESIGN.md has the rules.
-
-// lacksHealthCheck names the tests of the clients that have no health check yet.
-var lacksHealthCheck = []string{}
 
 // healthCase follows a layer with a health check. Times are seconds.
 type healthCase struct {
@@ -116,13 +112,6 @@ func hangs(from, to float64) fault { return fault{checkHangs, "", 1000 * from, 1
 
 func at(second float64, kind faultKind) fault {
 	return fault{kind, "123", 1000 * second, 1000 * second}
-}
-
-func healthCasesFor(t *testing.T) []healthCase {
-	if slices.Contains(lacksHealthCheck, t.Name()) {
-		return nil
-	}
-	return healthCases
 }
 
 func runHealthCase(t *testing.T, c healthCase, client adapter) {
