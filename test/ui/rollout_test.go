@@ -88,6 +88,43 @@ func TestRollout(t *testing.T) {
 	}
 }
 
+// If this fails, the dialog says that an abort undoes a hotfix, although the abort keeps it.
+func TestAbortPreviewsItsWrites(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t, 1).Nodes[0]
+	awaitLevel2(t, n)
+	previous := commit(t, n.Client, "app/", "First values", map[string]string{"rps": "100", "pool": "5 idle", "timeout": "2s"})
+	tree := harness.Decode[wire.Granted](t, n.Acquire(t, "app/", nil, wire.Acquire{Holder: "ci", TTLMs: 600_000}))
+	record := fmt.Sprintf(`{"phase":"rolling","holder":"ci","token":%d,"previous":%d,"changes":3,"keys":4,"stages":{"sizes":["1"],"number":1}}`,
+		tree.Token, previous)
+	txn := wire.Txn{Resource: "app/", Tokens: []uint64{tree.Token}}
+	for key, value := range map[string]string{"app/rps": "2500", "app/pool": "6 idle", "app/added": "on", "rollouts/app/@rollout": record} {
+		txn.Ops = append(txn.Ops, wire.TxnOp{Op: wire.OpPut, Key: key, Value: wire.MakeValue([]byte(value))})
+	}
+	harness.Decode[wire.Committed](t, n.Send(t, "POST", "/v1/txn", nil, txn))
+	for key, value := range map[string]string{"app/pool": "50 idle", "app/timeout": "9 seconds"} {
+		harness.Decode[wire.Written](t, n.Put(t, key, value, harness.Header{wire.HeaderToken: fmt.Sprint(tree.Token)}))
+	}
+	n.Release(t, tree.Resource, nil, tree.LeaseID)
+
+	p := open(t, n.URL+"/ui/#/overview")
+	p.see("The pipeline died")
+	p.press("Abort")
+	p.see("The old values come back", "2500", "added")
+	p.seeNo("9 seconds")
+	p.seeNo(" idle")
+	p.see("Later changes stay")
+	p.fill("[name=reason]", "it crashes")
+	p.checkLooks("rollout-abort-stages")
+	p.press("Abort")
+	p.closeResult("The abort was applied")
+	for key, want := range map[string]string{"app/rps": "100", "app/pool": "50 idle", "app/timeout": "9 seconds"} {
+		if got := string(n.Get(t, key).Body); got != want {
+			t.Errorf("%s is %q after the abort, want %q", key, got, want)
+		}
+	}
+}
+
 // newLossyNetwork returns the address of a proxy that loses the first response for a path.
 func newLossyNetwork(t *testing.T, n *harness.Node, path string) string {
 	var lost atomic.Bool

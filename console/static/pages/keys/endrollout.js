@@ -5,7 +5,7 @@ import { h } from "../../lib/dom.js";
 import { errorNotice } from "../../lib/ui.js";
 import { byline, reasonOf } from "./parts.js";
 import { showResult } from "./result.js";
-import { treeDiff } from "./treediff.js";
+import { abortDiff, treeDiff } from "./treediff.js";
 import { checkReason } from "./write.js";
 
 const ENDINGS = {
@@ -20,7 +20,11 @@ export async function offerEnding({ client, signal, post }, { rollout, change },
   const { verb, noun } = ENDINGS[action];
   const abort = action === "abort";
   const [from, to] = abort ? [revision, previous] : [previous, revision];
-  const diff = previous > 0 && await treeDiff(client, prefix, from, to).catch(errorNotice);
+  const keepsLater = abort && Boolean(rollout.stage); // stages outlast later changes
+  const preview = () => (keepsLater
+    ? abortDiff(client, prefix, rollout.revision)
+    : treeDiff(client, prefix, from, to));
+  const diff = previous > 0 && await preview().catch(errorNotice);
   if (!mayOpenDialog(signal)) return;
 
   const request = { body: { token, holder: "console" }, requestId: randomId(), reason: "" };
@@ -30,7 +34,11 @@ export async function offerEnding({ client, signal, post }, { rollout, change },
     (sent = outcomeOf(post(`/v1/${action}/${encodeURIComponent(prefix)}`, request), done, inDoubt));
   await confirmDialog({
     title: `${verb} the rollout of ${prefix}?`,
-    body: [h("div", h("p", reasonOf(rollout)), byline(rollout)), effect(abort, previous), diff],
+    body: [
+      h("div", h("p", reasonOf(rollout)), byline(rollout)),
+      effect(abort, previous, keepsLater && revision > rollout.revision),
+      diff,
+    ],
     wide: true,
     confirm: `${verb} rollout`,
     danger: abort,
@@ -50,9 +58,10 @@ export async function offerEnding({ client, signal, post }, { rollout, change },
   }
 }
 
-function effect(abort, previous) {
+function effect(abort, previous, hasLater) {
   if (!abort) return h("p", "The new values stay, even if a consumer refuses them later.");
   return h("p", "The pipeline stops, and its late writes are refused. ",
+    hasLater && "Later changes stay. ",
     previous > 0 ? "The old values come back:" : "It has written nothing, so no value changes.");
 }
 

@@ -35,6 +35,46 @@ export function planDiff(client, prefix, all) {
   }));
 }
 
+/** Is treeDiff for the abort of a rollout in stages, which spares the keys written since. */
+export async function abortDiff(client, prefix, revision) {
+  const all = await keysLastWrittenAt(client, prefix, revision);
+  const read = (key, side) => readVersion(client, key, side);
+  return pagedDiff(client, prefix, async (start = 0) => {
+    const undos = all.slice(start, start + PAGE).map((key) => undoOf(client, key, revision));
+    return {
+      keys: await withValues((await Promise.all(undos)).flat(), read),
+      next: start + PAGE < all.length && start + PAGE,
+    };
+  });
+}
+
+async function keysLastWrittenAt(client, prefix, revision) {
+  const last = new Map();
+  let before;
+  do {
+    const query = { prefix, after: revision - 1, before, limit: 1000 };
+    const { changes, next } = await readPast(client, "/v1/history", query);
+    for (const change of changes) {
+      for (const { key } of change.keys) last.set(key, last.get(key) ?? change.revision);
+    }
+    before = next;
+  } while (before);
+  return [...last.keys()].filter((key) => last.get(key) === revision);
+}
+
+// Resolves to a list with the diff that takes a write back. It is empty if the key has a later one.
+async function undoOf(client, key, revision) {
+  const { history, ...now } = await client.meta(key);
+  if (now.revision !== revision) return [];
+  const [earlier] = history;
+  if (!earlier && now.version > 1) {
+    throw new Error(`The store no longer has the previous value of ${key}.`);
+  }
+  const old = now.deleted ? undefined : now;
+  if (!earlier || earlier.deleted || earlier.leased) return [{ key, action: "delete", old }];
+  return [{ key, action: old ? "update" : "add", old, new: earlier }];
+}
+
 function withValues(keys, read) {
   return Promise.all(keys.map(async (diff) => {
     const sides = [diff.old, diff.new].map((side) => (side ? read(diff.key, side) : ABSENT));
