@@ -102,9 +102,6 @@ func TestCompany(t *testing.T) {
 
 	c.follow(environments, "prod.target.yaml")
 	c.checkOnlyCanariesLogged("timeout must be positive")
-	if shown := c.reader.terminals[""].shown(); strings.Contains(shown, "without a health check") {
-		t.Errorf("a service has no health check:\n%s", shown)
-	}
 	c.follow(secrets, "web-passwords.target.yaml")
 	c.checkOnlyCanariesLogged("the database refuses the password")
 	for _, code := range []string{"values_written", "values_erased"} {
@@ -113,6 +110,9 @@ func TestCompany(t *testing.T) {
 	}
 	recipe := strings.TrimSpace(page.Code(secrets, "bash")[0])
 	c.follow(consoleBlock(strings.ReplaceAll(companyPromises, "SOPS", recipe)), "")
+	if note := regexp.MustCompile(`.* without a health check.*`).FindString(c.reader.terminals[""].shown()); note != "" {
+		t.Errorf("the example doesn't teach the health check: %s", note)
+	}
 	c.checkNoLeak("made-up-for-", typedPassword, strings.TrimSpace(c.read("demo/run/db.prod.example")))
 }
 
