@@ -36,11 +36,14 @@ func (x *failure) probation() time.Duration {
 // noteFailure adds the newest process of an instance to its failures, if it has refused keys or crashed.
 func (f *Fleet) noteFailure(i *instance, p *process) {
 	refused := p.State == wire.ConsumerRefused || p.Failed != 0 && p.end != stopped && !p.hasDiedTrying()
+	if p.countsAsSick() { // the next process may continue that failure
+		refused = true
+	}
 	if !p.end.isCrash() && !refused {
 		return
 	}
 	began, latest := firstFailed(p), p.version()
-	if p.end == running && p.State != wire.ConsumerRefused || latest.revision < began.revision {
+	if !p.end.isCrash() && p.State != wire.ConsumerRefused || latest.revision < began.revision {
 		latest = began // it is trying newer keys, or is back at older ones
 	}
 	x := i.lastFailure()
@@ -106,11 +109,17 @@ func (f *Fleet) isFirstRefusal(x *failure, keys version) bool {
 
 // follows reports whether a process has soon taken the place of the last one of a failure.
 func (f *Fleet) follows(x *failure, p *process) bool {
+	staysSick := p.Sick && p.Running == 0 && x.last.countsAsSick() // orderly restarts have cured nothing
+	isPassedOver := func(between *process) bool {
+		if between.end == running { // its report has not expired yet
+			return true
+		}
+		return staysSick && between.hasStoppedUnproven()
+	}
 	before := p.previous
-	for before != x.last && before.end == running { // its report has not expired yet
+	for before != x.last && isPassedOver(before) {
 		before = before.previous
 	}
-	staysSick := before.Sick && p.Sick && p.Running == 0 // an orderly restart has cured nothing
 	if before.end == stopped && !staysSick {
 		return false
 	}

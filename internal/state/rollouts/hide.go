@@ -76,7 +76,7 @@ func countFailure(c *wire.Cause, x *failure) {
 	if x.crashes > 0 {
 		c.Crashed++
 	}
-	if x.last.Sick {
+	if x.last.countsAsSick() {
 		c.Sick++
 	}
 }

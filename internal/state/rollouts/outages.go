@@ -11,11 +11,12 @@ import (
 
 // outageFacts is what is known about one service in the open stage.
 type outageFacts struct {
-	canaryFails  bool // one has the change, and fails for another reason
-	canaryTries  bool // an admitted one has no result yet
-	canaryWorks  bool // one is healthy with the change
-	heldBackSick bool // one that is held back fails its health check
-	heldBackWork bool // one that is held back is healthy
+	canaryFails   bool // one has the change, and fails for another reason
+	canaryTries   bool // an admitted one has no result yet
+	canaryWorks   bool // one is healthy with the change
+	heldBackSick  bool // one that is held back fails its health check
+	heldBackWork  bool // one that is held back is healthy
+	heldBackTries bool // one that is held back waits for the first pass of its health check
 }
 
 // outageCase says whether an outage holds the stages up. A later case outweighs an earlier one.
@@ -23,31 +24,32 @@ type outageCase int
 
 const (
 	noOutage        outageCase = iota // or the change ends it
-	outageUndecided                   // nobody is admitted until the other canaries have their results
+	outageUndecided                   // nobody is admitted until further results are known
 	outageRemains                     // the change is untested
 )
 
 func judgeOutage(f outageFacts) outageCase {
 	switch {
-	case !f.canaryFails || f.canaryWorks:
+	case !f.canaryFails || f.canaryWorks || f.heldBackWork:
 		return noOutage
-	case !f.heldBackSick || f.heldBackWork: // one that is still starting proves neither
-		return noOutage
-	case f.canaryTries:
+	case f.heldBackSick && !f.canaryTries:
+		return outageRemains
+	case f.heldBackSick, f.heldBackTries: // a restart hides an outage until the new process is sick too
 		return outageUndecided
 	}
-	return outageRemains
+	return noOutage
 }
 
 // findOutage returns the worst case of all services.
 func findOutage(cohorts []*cohort) (worst outageCase) {
 	for _, c := range cohorts {
 		worst = max(worst, judgeOutage(outageFacts{
-			canaryFails:  c.failing,
-			canaryTries:  len(c.admitted) > 0,
-			canaryWorks:  c.working,
-			heldBackSick: slices.ContainsFunc(c.queue, func(p *process) bool { return p.Sick }),
-			heldBackWork: slices.ContainsFunc(c.queue, (*process).showsServiceWorks),
+			canaryFails:   c.failing,
+			canaryTries:   len(c.admitted) > 0,
+			canaryWorks:   c.working,
+			heldBackSick:  slices.ContainsFunc(c.queue, func(p *process) bool { return p.Sick }),
+			heldBackWork:  slices.ContainsFunc(c.queue, (*process).showsServiceWorks),
+			heldBackTries: slices.ContainsFunc(c.queue, func(p *process) bool { return p.HasCheck && p.State == wire.ConsumerTrying }),
 		}))
 	}
 	return worst

@@ -138,6 +138,27 @@ func (p *process) hasTried(change uint64) bool {
 // hasStoppedWell reports whether it has stopped in good order, and was not sick then.
 func (p *process) hasStoppedWell() bool { return p.end == stopped && !p.Sick }
 
+// isUncured reports whether it is sick, or has been so and is trying again.
+func (p *process) isUncured() bool {
+	if p.State != wire.ConsumerTrying || p.Failed == 0 || !p.HasCheck {
+		return p.Sick
+	}
+	for r := range p.reports(anyValue) {
+		if r.State != wire.ConsumerTrying {
+			return r.Sick
+		}
+	}
+	return false
+}
+
+// countsAsSick reports whether it is sick, or has stopped in good order before it was cured.
+func (p *process) countsAsSick() bool { return p.Sick || p.end == stopped && p.isUncured() }
+
+// hasStoppedUnproven reports whether it has stopped in good order before its health check had any result.
+func (p *process) hasStoppedUnproven() bool {
+	return p.end == stopped && p.Running == 0 && p.State == wire.ConsumerTrying
+}
+
 // hasEndedSince reports whether the store has noticed its end at a revision or later.
 func (p *process) hasEndedSince(revision uint64) bool {
 	return p.end != running && p.entry.Now.Revision >= revision

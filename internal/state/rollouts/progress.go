@@ -84,6 +84,11 @@ func (sc *scope) progress(all []judged) *wire.StageProgress {
 func (sc *scope) fillStage(p *wire.StageProgress, places []place, cohorts []*cohort) {
 	switch findOutage(cohorts) {
 	case outageUndecided:
+		if p.Healthy == p.Admitted { // pipelines would pass the stage, so the failing canary counts again
+			p.Admitted++
+			p.Consumers++
+			p.Unaffected = max(0, p.Unaffected-1)
+		}
 		return
 	case outageRemains:
 		p.Untested = true

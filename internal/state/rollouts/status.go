@@ -80,7 +80,7 @@ func (r *row) describe() wire.Consumer {
 		ConsumerReport: r.process.ConsumerReport, At: wire.FormatTime(r.process.entry.Now.WallMs),
 		Lagging: r.lagging, Restarted: r.isRestarted(), Unrelated: r.unrelated,
 	}
-	c.Prefixes, c.State = r.prefixes, r.state
+	c.Prefixes, c.State, c.Sick = r.prefixes, r.state, r.process.countsAsSick()
 	if r.failure != nil {
 		c.Crashes = int64(r.failure.crashes)
 	}

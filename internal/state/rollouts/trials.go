@@ -83,6 +83,8 @@ func (sc *scope) endsOnTrial(i *instance, prefixes []string) (ends []*process) {
 		case !p.hasEndedSince(sc.rollout.Revision) || !sc.wasOnTrial(p, prefixes):
 		case x == nil || byAge(x.last, p) < 0 && p.end == stopped:
 			ends = append(ends, p)
+		case p.end == stopped && p.State == wire.ConsumerTrying: // it was sick before, and the change may have cured it
+			ends = append(ends, p)
 		case x.isSilent() && sc.relate(sc.collectFailure(x), prefixes).blamesRollout():
 			ends = append(ends, p)
 		}
