@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"strings"
 	"syscall"
 	"testing"
@@ -166,9 +167,31 @@ func TestChecks(t *testing.T) {
 	}
 }
 
+// If this fails, doctor sends the person on call after a refused change during an outage, or hides a refusal.
+func TestSicknessIsNoRefusal(t *testing.T) {
+	const sick, refused = `A consumer fails its health check after a change of "app/".`, `A consumer has refused a change of "app/".`
+	for _, tc := range []struct {
+		state  string
+		causes int // of which one is a sickness
+		want   []string
+	}{
+		{"unclear", 1, []string{`A consumer of "app/" fails its health check.`}},
+		{"found", 1, []string{sick}},
+		{"found", 2, []string{refused, sick}},
+	} {
+		nodes, labels := healthy(time.Now()), fmt.Sprintf(`{prefix="app/",state=%q}`, tc.state)
+		measures(`change_state{prefix="app/",state="refused"} 1`, fmt.Sprint("refusal_causes", labels, " ", tc.causes), "sickness_causes"+labels+" 1")(&nodes[0])
+		var c Check
+		checkChanges(&c, &facts{seen: nodes[:1]})
+		if diff := cmp.Diff(tc.want, c.Findings); diff != "" {
+			t.Errorf("%d causes that are %s (-want +got):\n%s", tc.causes, tc.state, diff)
+		}
+	}
+}
+
 func measures(lines ...string) func(*node) {
 	const types = "# TYPE fencekv_change_state gauge\n# TYPE fencekv_consumers gauge\n# TYPE fencekv_prefix_keys gauge\n# TYPE fencekv_prefix_keys_limit gauge\n" +
-		"# TYPE fencekv_job_problem gauge\n"
+		"# TYPE fencekv_job_problem gauge\n# TYPE fencekv_refusal_causes gauge\n# TYPE fencekv_sickness_causes gauge\n"
 	return func(n *node) {
 		n.series = parseSeries([]byte(types + "fencekv_" + strings.Join(lines, "\nfencekv_") + "\n"))
 	}

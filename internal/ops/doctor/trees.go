@@ -18,16 +18,23 @@ func checkChanges(c *Check, f *facts) string {
 	s := newestSeries(c, f)
 	refused, stuck := s.byPrefix("change_state", wire.RolloutRefused), s.byPrefix("change_state", wire.RolloutStuck)
 	lagging, dropped := s.byPrefix("consumers", "lagging"), s.byPrefix("consumers", wire.ConsumerDropped)
-	found, unclear := s.byPrefix("refusal_causes", "found"), s.byPrefix("refusal_causes", "unclear")
-	for _, prefix := range slices.Sorted(maps.Keys(found)) {
-		warn("A consumer has refused a change of %q.", prefix)
+	hasCauses := s["fencekv_refusal_causes"] != nil
+	warnOfCauses := func(state, ofRefusal, ofSickness string) {
+		all, sick := s.byPrefix("refusal_causes", state), s.byPrefix("sickness_causes", state)
+		for _, prefix := range slices.Sorted(maps.Keys(all)) {
+			if all[prefix] > sick[prefix] {
+				warn(ofRefusal, prefix)
+			}
+			if sick[prefix] > 0 {
+				warn(ofSickness, prefix)
+			}
+		}
 	}
-	for _, prefix := range slices.Sorted(maps.Keys(unclear)) {
-		warn("A consumer of %q doesn't work with its keys, and the cause is not known.", prefix)
-	}
+	warnOfCauses("found", "A consumer has refused a change of %q.", "A consumer fails its health check after a change of %q.")
+	warnOfCauses("unclear", "A consumer of %q doesn't work with its keys, and the cause is not known.", "A consumer of %q fails its health check.")
 	for _, prefix := range slices.Sorted(maps.Keys(refused)) {
 		switch {
-		case refused[prefix] > 0 && len(found)+len(unclear) > 0: // it may only follow the prefix that is to blame
+		case refused[prefix] > 0 && hasCauses: // it may only follow the prefix that is to blame
 		case refused[prefix] > 0:
 			warn("A consumer has refused the last change of %q.", prefix)
 		case lagging[prefix] > 0:
