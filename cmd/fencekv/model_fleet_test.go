@@ -44,6 +44,10 @@ type fleetService struct {
 
 	checksDatabase bool // the check of FollowConfig needs one, and is retried
 
+	checked bool          // it has a health check
+	hangs   bool          // that gets no response if it fails
+	startup time.Duration // for which a program doesn't work after it has got its values
+
 	layers    []string
 	instances []*instance
 }
@@ -63,6 +67,10 @@ type instance struct {
 	programs []*program
 	current  *program // nil while none runs
 	failures []fleetFailure
+
+	unwell period // its machine is broken, so its program runs but doesn't work
+	blip   bool   // its next health check fails by accident
+	checks int    // how many health checks have begun
 }
 
 // fleetFailure is one refusal, crash or death.
@@ -88,6 +96,7 @@ type life struct {
 	ending         string // empty while it runs
 	signals        chan proc.Signal
 	cancel         context.CancelFunc
+	stopping       func() // tells FollowConfig of a shutdown; nil for other kinds
 }
 
 // program is one start or reload of the user's program. It is a proc.Process.
@@ -97,6 +106,7 @@ type program struct {
 	from, until time.Time
 	code        int
 	over        chan struct{}
+	draining    period
 }
 
 func (l *life) run(ctx context.Context, name string) {
@@ -104,6 +114,9 @@ func (l *life) run(ctx context.Context, name string) {
 	line := fmt.Sprintf("%s --watch --wait 200ms:5s --name %s --max-parallel %d --prefix %s", s.kind, name, s.parallel, strings.Join(s.layers, " --prefix "))
 	if s.cached {
 		line += " --cache " + l.file(".cache")
+	}
+	if s.checked {
+		line += " --health " + healthCommand
 	}
 	app := &cli.App{Dial: l.dial, Host: l, Random: l.random}
 	switch s.kind {
@@ -151,7 +164,11 @@ func (l *life) follow(ctx context.Context, name string) {
 		}
 		return l.reload(values)
 	}
-	for range c.Follow(ctx, l.service.layers[0], client.Stages(), client.Report(use)) {
+	options := []client.FollowOption{client.Stages(), client.Report(use)}
+	if l.service.checked {
+		options = append(options, client.Health(l.checkHealth, 0))
+	}
+	for range c.Follow(ctx, l.service.layers[0], options...) {
 	}
 }
 
@@ -165,7 +182,11 @@ func (l *life) followConfig(ctx context.Context, c *client.Client, name string) 
 	if l.service.checksDatabase {
 		o.Check, o.RetryCheckFor = l.checkDatabase, 3*briefOutage
 	}
+	if l.service.checked {
+		o.Health = l.checkHealth
+	}
 	if config, err := client.FollowConfig(ctx, c, o); err == nil {
+		l.w.locked(func() { l.stopping = config.Stopping })
 		<-ctx.Done()
 		config.Close()
 	}
@@ -193,6 +214,9 @@ func (l *life) reload(values settings) error {
 		p.fail(cause, false)
 		return errors.New("it refuses the values")
 	}
+	if l.current != nil {
+		p.draining = l.current.draining
+	}
 	l.current.exit(0)
 	p.run()
 	return nil
@@ -213,8 +237,11 @@ func (l *life) CatchSignals() (<-chan proc.Signal, func()) { return l.signals, f
 func (l *life) CatchHangups() (<-chan os.Signal, func())   { return nil, func() {} }
 func (l *life) OutliveReaders()                            {}
 
-// Run is the --exec of render.
-func (l *life) Run(context.Context, proc.Command) error {
+// Run is --health, or the --exec of render.
+func (l *life) Run(ctx context.Context, c proc.Command) error {
+	if slices.Contains(c.Argv, healthCommand) {
+		return l.checkHealth(ctx)
+	}
 	text, err := os.ReadFile(l.file(".conf"))
 	if err != nil {
 		return err
@@ -235,10 +262,18 @@ func (l *life) Start(c proc.Command) (proc.Process, error) {
 func (p *program) WhenEnded() <-chan struct{} { return p.over }
 func (p *program) WhenGone() <-chan struct{}  { return p.over }
 func (p *program) ExitCode() int              { return p.code }
-func (p *program) Signal(proc.Signal)         { p.End(0) }
 func (p *program) End(time.Duration)          { p.life.w.locked(func() { p.exit(proc.ExitTerminated) }) }
 func (p *program) Dismiss()                   {}
 func (p *program) Close()                     {}
+
+// Signal ends the program, unless it drains.
+func (p *program) Signal(proc.Signal) {
+	p.life.w.locked(func() {
+		if !p.draining.contains(time.Now()) || p.life.ending != "" {
+			p.exit(proc.ExitTerminated)
+		}
+	})
+}
 
 func (p *program) Over() bool {
 	select {
@@ -320,7 +355,7 @@ func (l *life) newProgram(values settings) *program {
 func (p *program) fate() (after time.Duration, cause *fleetChange) {
 	after = p.life.defect
 	for _, name := range settingNames {
-		if c := p.life.w.changeOf(p.values[name]); c.harms(p.life.service) && (after == never || c.failsAfter < after) {
+		if c := p.life.w.changeOf(p.values[name]); c.harms(p.life.service) && !c.sickens && (after == never || c.failsAfter < after) {
 			after, cause = c.failsAfter, c
 		}
 	}

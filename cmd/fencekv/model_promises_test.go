@@ -208,6 +208,10 @@ func (w *world) checkConsumer(v view, c wire.Consumer) {
 	if c.Running != 0 && !l.service.has(ran) {
 		lie("has never worked with the revision that it is said to have run")
 	}
+	w.checkHealthReport(v, c, l)
+	if c.Sick { // that is no failure of a process
+		return
+	}
 	switch c.State {
 	case wire.ConsumerHealthy:
 		revision := v.StoreRevision
@@ -408,7 +412,7 @@ func (l *life) wasReadyFor(c *fleetChange) bool {
 // has failed with another value, or it has failed by itself more than once.
 func (i *instance) failsWithout(c *fleetChange) bool {
 	otherValue := func(f fleetFailure) bool { return f.cause != nil && f.cause != c }
-	return i.defect != never || len(slices.DeleteFunc(slices.Clone(i.failures), func(f fleetFailure) bool { return f.cause != nil })) > 1 ||
+	return i.defect != never || i.wasSickBefore(c) || len(slices.DeleteFunc(slices.Clone(i.failures), func(f fleetFailure) bool { return f.cause != nil })) > 1 ||
 		slices.ContainsFunc(i.service.instances, func(other *instance) bool { return slices.ContainsFunc(other.failures, otherValue) })
 }
 
@@ -496,7 +500,7 @@ func (w *world) checkUndo(c *fleetChange) {
 	if c.corrects {
 		promise = correctionArrives
 	}
-	if !c.isBad() && !w.isDisturbed(c) {
+	if !c.isBad() && !c.aborted && !w.isDisturbed(c) {
 		w.breaks(promise, "%s is undone, although nothing has begun to fail since", c.value)
 	}
 }

@@ -26,6 +26,8 @@ type fleetChange struct {
 	target      bool          // its strategy is in a target file
 	stops       bool          // the bad value makes a liveness probe stop the process in good order
 	retired     bool          // it was good until it was replaced, and only a restore brings it back
+	sickens     bool          // the bad value ends no process, and only a health check notices it
+	standby     bool          // programs with this value don't need the database of an outage
 
 	*machine // of its command
 	w        *world
@@ -39,6 +41,7 @@ type fleetChange struct {
 	code     int
 	orphaned bool // its pipeline was killed
 	accepted bool // somebody has then given it to all
+	aborted  bool // somebody has undone it on purpose
 }
 
 func (c *fleetChange) isBad() bool { return c != nil && c.failsAfter != never }
@@ -93,11 +96,18 @@ func (c *fleetChange) commandLine() string {
 			bake += election
 		}
 	}
+	timeout := 45 * time.Second
 	if c.target {
-		return "apply " + c.writeTarget(max(bake, targetBake))
+		bake, timeout = max(bake, targetBake), targetTimeout
+	}
+	if slices.ContainsFunc(c.w.services, func(s *fleetService) bool { return s.checked }) {
+		bake, timeout = healthBake, healthTimeout
+	}
+	if c.target {
+		return "apply " + c.writeTarget(bake, timeout)
 	}
 	if c.isWatched() {
-		line += " --rollout --rollout-timeout 45s --bake " + bake.String()
+		line += fmt.Sprintf(" --rollout --rollout-timeout %s --bake %s", timeout, bake)
 	}
 	if c.isStaged() {
 		line += " --stages " + c.method
@@ -140,6 +150,9 @@ func (w *world) deploy(s *fleetService, instances int) *fleetService {
 	w.locked(func() {
 		w.services = append(w.services, s)
 		w.tell("%s is deployed: %s of %s, cached %t, supervised %t, renamed %t, parallel %d", s.name, s.kind, s.layers, s.cached, s.supervised, s.renamed, s.parallel)
+		if s.checked {
+			w.tell("  it has a health check: hangs %t, startup %s", s.hangs, s.startup)
+		}
 	})
 	for range instances {
 		w.scaleUp(s)
@@ -204,6 +217,9 @@ func (w *world) begin(c *fleetChange) *fleetChange {
 		w.changes = append(w.changes, c)
 		c.w = w
 		c.value = fmt.Sprint(map[time.Duration]string{never: "good", atStart: "refused", late: "crashing"}[c.failsAfter], len(w.changes))
+		if c.sickens {
+			c.value = fmt.Sprint("sickening", len(w.changes), "-after-", c.failsAfter)
+		}
 		if c.victim != nil {
 			c.value += "-for-" + c.victim.name
 		}

@@ -17,9 +17,9 @@ const (
 )
 
 // writeTarget returns the path of a target that reads the change from standard input.
-func (c *fleetChange) writeTarget(bake time.Duration) string {
+func (c *fleetChange) writeTarget(bake, timeout time.Duration) string {
 	text := fmt.Sprintf("fencekvTarget: 1\nprefix: %s\nsource: '-'\nprune: false\nstages: [%s]\nbake: %s\nrollout-timeout: %s\n",
-		c.prefix(), strings.TrimPrefix(c.method, "rollout"), bake, targetTimeout)
+		c.prefix(), strings.TrimPrefix(c.method, "rollout"), bake, timeout)
 	path := filepath.Join(c.w.dir, c.value+".target.yaml")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		c.w.t.Error(err)

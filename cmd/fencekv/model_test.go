@@ -27,6 +27,14 @@ func TestModelOfFleet(t *testing.T) {
 			story := targetStories[int(seed/4)%len(targetStories)]
 			t.Run(fmt.Sprint("target-", seed), func(t *testing.T) { inWorld(t, seed, 1, story) })
 		}
+		if seed%4 == 1 {
+			t.Run(fmt.Sprint("health-", seed), func(t *testing.T) {
+				inWorld(t, seed, 1, func(w *world) {
+					healthStories[int(seed/4)%len(healthStories)](w)
+					w.recover()
+				})
+			})
+		}
 	}
 }
 

@@ -31,6 +31,8 @@ import (
 //	model_test.go             fixed and drawn incidents
 //	model_operations_test.go  drawn deployments, restores and other operations
 //	model_targets_test.go     drawn tasks and recycled workers during the rollout of a target
+//	model_sickness_test.go    programs that run but don't work, and the checks for them
+//	model_health_test.go      drawn stories of services with a health check
 
 const sharedLayer = "cfg/defaults/"
 
@@ -58,6 +60,7 @@ type world struct {
 	restored     uint64 // the revision at which a restore has left the store
 	restoredAt   time.Time
 	databaseBack time.Time // until then, checks fail that need the database
+	outage       period    // of the database that health checks need
 }
 
 // storedWrite is one write of a key, whoever has made it.
