@@ -74,6 +74,8 @@ type Call struct {
 	unhurried bool
 	// hedged means that the call renews a Lease, see hedge.go.
 	hedged bool
+	// idSuffix ends each request ID that the client makes for the call, see calltrace.WithIDSuffix.
+	idSuffix string
 	// resent means that an earlier call with this RequestID may have taken effect.
 	resent bool
 	// store is the ID of the store that the revisions in the call come from; empty if it is not known.
@@ -350,10 +352,12 @@ func newBriefID() string { return briefid.From(randomid.New()) }
 // store may forget it.
 func (op *Call) newRequestID() string {
 	oneEntry := op.compact != nil || op.Path == wire.RouteTxn
+	newID := newBriefID
 	if !oneEntry || op.Wait > 0 || time.Until(op.deadline) > DefaultTimeout {
-		return NewRequestID()
+		newID = NewRequestID
 	}
-	return newBriefID()
+	id := newID()
+	return id[:len(id)-len(op.idSuffix)] + op.idSuffix
 }
 
 // assignRequestID gives op a new request ID and its Request-Base if it needs them. It changes
@@ -367,6 +371,7 @@ func (c *Client) assignRequestID(ctx context.Context, op *Call) error {
 	if err != nil {
 		return err
 	}
+	op.idSuffix = calltrace.IDSuffixOf(ctx)
 	op.RequestID, op.RequestBase, op.store = op.newRequestID(), new(seen.revision), seen.store
 	return nil
 }

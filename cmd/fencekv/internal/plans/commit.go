@@ -13,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/calltrace"
 )
 
 // Commit writes the changes in as few transactions as possible, and returns the revision of the last
@@ -23,6 +24,9 @@ func (p *Plan) Commit(ctx context.Context, a *cli.App, c *client.Client, token u
 	defer hide()
 	calls, cancel := withGrace(ctx)
 	defer cancel()
+	if f.TargetVersion > 0 { // a saved plan has its own IDs, see Saved.requestID
+		calls = calltrace.WithIDSuffix(calls, targetMark)
+	}
 	partOf := client.PartOf("")
 	if f.InParts || p.byFolder { // even a single part may be the rest of an earlier run
 		partOf = p.PartOf(f)
@@ -39,8 +43,6 @@ func (p *Plan) Commit(ctx context.Context, a *cli.App, c *client.Client, token u
 		options := []client.WriteOption{client.Fence(token), client.Reason(f.Reason), partOf}
 		if p.saved != nil {
 			options = append(options, p.saved.options(progress{p.done.changes + applied, cmp.Or(revision, p.done.revision)}, token)...)
-		} else if f.TargetVersion > 0 {
-			options = append(options, client.RequestID(newMarkedID()))
 		}
 		done, err := c.Txn(calls, p.Have.Prefix, ops, options...)
 		if outdated := p.findOutdated(ctx, err); outdated != nil {
@@ -59,10 +61,6 @@ func (p *Plan) Commit(ctx context.Context, a *cli.App, c *client.Client, token u
 	f.NoteHeld(a)
 	return revision, nil
 }
-
-// newMarkedID returns a request ID for a write of a target. It has the usual length, with which the review has
-// checked the quotas.
-func newMarkedID() string { return client.NewRequestID()[len(targetMark):] + targetMark }
 
 // findOutdated says who has changed what, if that is why the store has refused a saved plan with err.
 func (p *Plan) findOutdated(ctx context.Context, err error) *trees.OutdatedError {
