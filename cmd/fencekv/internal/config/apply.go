@@ -57,7 +57,11 @@ for large changes, copies and excluded keys.`,
 		Args:              in.checkArgs,
 		ValidArgsFunction: cli.ByPosition(cli.CompleteFiles, cli.CompleteKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return trees.Report(a, apply(a, cmd, args, &in, &f, &r))
+			err := apply(a, cmd, args, &in, &f, &r)
+			if err == nil {
+				f.NoteHeld(a) // for a run that had nothing to write
+			}
+			return trees.Report(a, err)
 		},
 	}
 	f.Define(cmd)

@@ -78,8 +78,12 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *plans.F
 	}
 	p.NoteOthers(ctx, a, f)
 	if f.Dry || len(p.Changes) == 0 {
-		return p.Show(ctx, a, f)
+		if err = p.Show(ctx, a, f); err == nil {
+			f.NoteHeld(a)
+		}
+		return err
 	}
+	p.NoteFiles(a, f)
 	return cli.AsRefusal(a.WithToken(ctx, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error {
 		if !p.Have.IsCurrent(ctx, c.Client) { // the previous holder of the lock may have changed keys
 			reviewed := p

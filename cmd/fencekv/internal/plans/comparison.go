@@ -22,7 +22,8 @@ type Comparison struct {
 	mask    mask
 	kinds   kindPair
 
-	hotfixes map[string]*hotfix // only of a plan
+	hotfixes    map[string]*hotfix // only of a plan
+	replaceable map[string]bool    // see Plan.replaceableHotfixes
 }
 
 // Compare returns the changes that lead from one tree to another.

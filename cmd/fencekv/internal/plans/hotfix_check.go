@@ -54,6 +54,21 @@ func (p *Plan) replaceHotfixes(f *Flags) []string {
 	return f.replaceHotfixes
 }
 
+// replaceableHotfixes returns the changed keys for which a saved plan carries ReplaceHotfixFlag, without the prefix.
+// Whoever reviews the plan doesn't see the command line that has made it.
+func (p *Plan) replaceableHotfixes() map[string]bool {
+	if p.saved == nil {
+		return nil
+	}
+	named, keys := p.saved.file.ReplaceHotfixes, map[string]bool{}
+	for _, c := range p.Changes {
+		if slices.Contains(named, c.Key) || slices.Contains(named, p.Have.Prefix+c.Key) {
+			keys[c.Key] = true
+		}
+	}
+	return keys
+}
+
 // hotfixReport has what a plan does to the writes that no target has made.
 type hotfixReport struct {
 	found     []*hotfix

@@ -76,9 +76,12 @@ func judgeHotfix(k keyPast, prefix prefixPast) (verdict, keyWrite) {
 
 	if prefix.firstMark == 0 || last.Revision < prefix.firstMark {
 		// The write may be an ordinary deployment from before the target, or its marks may be forgotten.
+		followsDeployment := last.Revision > prefix.firstChange
 		switch {
-		case returns && last.Revision > prefix.firstChange:
+		case returns && followsDeployment:
 			return precedesTargets, *last
+		case k.isPassword && followsDeployment: // its values are not read, so the plan may return to one
+			return changesPassword, *last
 		case isCut:
 			return lacksHistory, *last
 		}

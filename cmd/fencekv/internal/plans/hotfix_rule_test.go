@@ -87,6 +87,9 @@ func TestJudgeHotfix(t *testing.T) {
 		// The limits.
 		{"target=1 put=2", "1", marked, true, changesPassword, 20},
 		{"target=1 target=2", "1", marked, true, noHotfix, 0},
+		{"put=1 put=2", "unread", prefixPast{firstChange: 10}, true, changesPassword, 20},
+		{"put=1 put=2", "unread", prefixPast{firstChange: 10, firstMark: 25}, true, changesPassword, 20},
+		{"put=1", "unread", prefixPast{firstChange: 10}, true, noHotfix, 0},
 		{"... put=2 put=3", "1", marked, false, lacksHistory, 20},
 		{"... put=2 put=3", "-", marked, false, lacksHistory, 20},
 		{"... put=2 put=3", "2", marked, false, revertsHotfix, 20},

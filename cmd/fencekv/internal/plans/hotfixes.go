@@ -34,7 +34,7 @@ func (p *Plan) NoteHotfixesSince(ctx context.Context, a *cli.App, f *Flags, earl
 	}
 }
 
-// notes returns the App for the warnings of hotfixes. It may hold them until NoteHeld.
+// notes returns the App for the warnings of hotfixes and files. It may hold them until NoteHeld.
 func (f *Flags) notes(a *cli.App) *cli.App {
 	if f.Dry {
 		return a

@@ -19,7 +19,8 @@ type shownChange struct {
 
 	WriteOnly bool `json:"writeOnly,omitempty"` // Have and Want have no values then
 
-	Hotfix *hotfix `json:"hotfix,omitempty"`
+	Hotfix        *hotfix `json:"hotfix,omitempty"`
+	ReplaceHotfix bool    `json:"replaceHotfix,omitempty"` // only in a saved plan
 }
 
 type shownValue struct {
@@ -48,6 +49,7 @@ func (c *Comparison) print(a *cli.App, text *term.DiffText) error {
 	shown := make([]shownChange, 0, len(c.Changes))
 	for _, change := range c.Changes {
 		s := shownChange{Key: c.Prefix + change.Key, Kind: change.Kind, WriteOnly: c.mask[change.Key], Hotfix: c.hotfixes[change.Key]}
+		s.ReplaceHotfix = c.replaceable[change.Key]
 		if change.Kind != tree.Add {
 			s.Have = showValue(change.Have, s.WriteOnly)
 		}

@@ -60,7 +60,8 @@ type Plan struct {
 	whole    map[string]bool // the trees with a schema, if Split would divide one
 	reviewed bool            // and the lock can't change the result
 
-	hotfixes *hotfixReport // nil unless CheckHotfixes has looked for them
+	hotfixes     *hotfixReport // nil unless CheckHotfixes has looked for them
+	fileWarnings []string      // unlike the notes of Want, they are not saved
 }
 
 // Refresh returns the plan for the keys that the store has now.
@@ -90,6 +91,7 @@ func New(ctx context.Context, c *client.Client, w treefile.Tree, prefix string, 
 	p, err := cli.Interruptible(ctx, func() (*Plan, error) {
 		p := &Plan{Have: have, Want: w, client: c, source: w}
 		p.Changes, p.Want.Kinds, p.Want.Notes = w.Compare(have, prune)
+		p.fileWarnings = w.WarnOfFiles(have, p.Changes, prune)
 		if prune {
 			if err := w.CheckPrune(have, p.Changes); err != nil {
 				return p, err

@@ -52,6 +52,7 @@ func (p *Plan) readMask(ctx context.Context) (_ mask, err error) {
 
 func (p *Plan) show(a *cli.App, m mask, f *Flags) error {
 	shown := &Comparison{Prefix: p.Have.Prefix, Changes: p.Changes, mask: m, kinds: kindPair{p.Have.Kinds, p.Want.Kinds}, hotfixes: p.hotfixes.byName()}
+	shown.replaceable = p.replaceableHotfixes()
 	if f.Revisions && p.Have.Revisions != nil {
 		shown.Changes = slices.Clone(p.Changes)
 		for i, c := range p.Changes {
@@ -63,6 +64,9 @@ func (p *Plan) show(a *cli.App, m mask, f *Flags) error {
 	long := d.Screen.IsTerminal() && len(p.Changes) > longPlan || !f.Dry && len(p.Changes) > fsm.MaxTxnOps
 	if a.Flags.Output != cli.AsJSON {
 		shown.write(d, long && !f.full)
+		for _, key := range slices.Sorted(maps.Keys(shown.replaceable)) {
+			d.Line(term.Bold, "", "--replace-hotfix: this plan may replace a hotfix of "+term.Printable(p.Have.Prefix+key))
+		}
 	}
 	switch at := cli.AtRevision(f.Revisions, p.Have.Revision); {
 	case len(p.Changes) > 0:
@@ -79,11 +83,18 @@ func (p *Plan) show(a *cli.App, m mask, f *Flags) error {
 		cli.Notef(a, "%s, and this is the rest\n", p.Applied())
 	}
 	cli.NoteLines(a, treefile.ExplainNotes(a.ScreenOf(a.Stderr), p.Want.Notes)) // last, so that a long plan doesn't hide them
+	p.NoteFiles(a, f)
 	p.NoteOverwritten(a)
 	if !f.Prune && f.HasNotes(a) {
 		p.noteUnpruned(a, f)
 	}
 	return err
+}
+
+// NoteFiles warns of the files that may be broken or misplaced. It may hold the warnings until NoteHeld.
+func (p *Plan) NoteFiles(a *cli.App, f *Flags) {
+	notes := f.notes(a)
+	cli.NoteLines(notes, treefile.ExplainNotes(notes.ScreenOf(notes.Stderr), p.fileWarnings))
 }
 
 // HasNotes reports whether stderr may have notes. With -o json, only a review has them. Other runs may end with

@@ -40,53 +40,92 @@ func (t *Tree) checkBlank() {
 			warnings = append(warnings, fmt.Sprintf("%s: warning: %s. %s", file, problem, refusedByVersion2))
 		}
 	}
-	t.Notes = append(t.Notes, firstWarnings(warnings)...)
+	t.warnings = append(t.warnings, firstWarnings(warnings)...)
 }
 
 // replacement is a source or a section's file that has none of the stored keys, while a plan deletes several there.
 type replacement struct {
 	name    string
-	under   string   // the prefix, with the section
-	deleted []string // full keys, sorted
+	prefix  string
+	section string   // empty for a source
+	deleted []string // without the prefix, sorted
 }
 
 func (r replacement) problem() string {
 	return fmt.Sprintf("has none of the keys that are stored under %s, and the plan deletes %d there, such as %s",
-		textfile.Quote(r.under), len(r.deleted), textfile.Quote(r.deleted[0]))
+		textfile.Quote(r.prefix+r.section), len(r.deleted), textfile.Quote(r.prefix+r.deleted[0]))
 }
 
 // findReplacements returns the files of sections that are replacements, or else the source if it is one.
 // A file without keys is none. It is either blank, or empty on purpose.
 func (w Tree) findReplacements(have *trees.Tree, changes []tree.Change) (found []replacement) {
-	layers := w.allLayers()
-	var files []parsedFile
-	for _, layer := range layers {
-		files = append(files, layer.sections...)
-	}
-	bySection := map[string][]string{}
-	for _, file := range files {
-		bySection[file.section] = []string{}
-	}
 	var deleted []string
 	for _, c := range changes {
 		if c.Kind == tree.Delete {
-			section := innermostSection(c.Key, bySection)
-			bySection[section] = append(bySection[section], have.Prefix+c.Key)
-			deleted = append(deleted, have.Prefix+c.Key)
+			deleted = append(deleted, c.Key)
 		}
 	}
-	add := func(name, section string, keys, deleted []string) {
-		if len(deleted) >= 2 && len(keys) > 0 && !hasAny(have, keys) {
-			found = append(found, replacement{name, have.Prefix + section, deleted})
+	if len(deleted) < 2 {
+		return nil
+	}
+	layers, bySection := w.allLayers(), w.groupBySection(deleted)
+	var storedBelow []string
+	for _, layer := range layers {
+		below := w.groupBySection(storedBelow)
+		for _, file := range layer.sections {
+			// If a lower layer has stored keys in the section, the deleted ones may have been its own too.
+			if own := bySection[file.section]; len(own) >= 2 && areAllNew(have, file.keys) && len(below[file.section]) == 0 {
+				found = append(found, replacement{file.path, have.Prefix, file.section, own})
+			}
+		}
+		for key := range layer.Tree {
+			if isStored(have, key) {
+				storedBelow = append(storedBelow, key)
+			}
 		}
 	}
-	for _, file := range files {
-		add(file.path, file.section, file.keys, bySection[file.section])
-	}
-	if source := layers[0]; found == nil && source.isLoaded && len(deleted) > 0 {
-		add(source.name, "", source.Keys(), deleted)
+	if source := layers[0]; found == nil && source.isLoaded && areAllNew(have, source.Keys()) {
+		return []replacement{{source.name, have.Prefix, "", deleted}}
 	}
 	return found
+}
+
+// warnOfLostOverrides warns of each section's file in an override folder that has none of the stored keys, while the
+// plan deletes several there or gives them the values of lower layers. A broken file does that. But so does a new
+// file that comes with a change of the source, so it is not refused.
+func (w Tree) warnOfLostOverrides(have *trees.Tree, changes []tree.Change) (warnings []string) {
+	for i := 1; i < len(w.layers); i++ {
+		var lost []string
+		for _, c := range changes {
+			getsLowerValue := c.Kind == tree.Update && w.owner[c.Key] < i && !bytes.Equal(c.Have.Data, c.Want.Data)
+			if getsLowerValue || c.Kind == tree.Delete {
+				lost = append(lost, c.Key)
+			}
+		}
+		bySection := w.groupBySection(lost)
+		for _, file := range w.layers[i].sections {
+			if own := bySection[file.section]; len(own) >= 2 && areAllNew(have, file.keys) {
+				warnings = append(warnings, fmt.Sprintf("%s: warning: has none of the keys that are stored under %s, and the plan updates or deletes %d there, such as %s. Check that it is not broken",
+					file.path, textfile.Quote(have.Prefix+file.section), len(own), textfile.Quote(have.Prefix+own[0])))
+			}
+		}
+	}
+	return firstWarnings(warnings)
+}
+
+// groupBySection returns keys by the innermost section that they are in, among those of all layers.
+func (w Tree) groupBySection(keys []string) map[string][]string {
+	bySection := map[string][]string{}
+	for _, layer := range w.allLayers() {
+		for _, file := range layer.sections {
+			bySection[file.section] = nil
+		}
+	}
+	for _, key := range keys {
+		section := innermostSection(key, bySection)
+		bySection[section] = append(bySection[section], key)
+	}
+	return bySection
 }
 
 // innermostSection returns the longest of the sections that a key is in, or "".
@@ -99,12 +138,15 @@ func innermostSection(key string, sections map[string][]string) string {
 	return ""
 }
 
-func hasAny(have *trees.Tree, keys []string) bool {
-	return slices.ContainsFunc(keys, func(key string) bool {
-		_, isStored := have.Values[key]
-		_, isLeased := have.Leased[key]
-		return isStored || isLeased
-	})
+// areAllNew reports whether there are keys, and none of them is stored.
+func areAllNew(have *trees.Tree, keys []string) bool {
+	return len(keys) > 0 && !slices.ContainsFunc(keys, func(key string) bool { return isStored(have, key) })
+}
+
+func isStored(have *trees.Tree, key string) bool {
+	_, isValue := have.Values[key]
+	_, isLeased := have.Leased[key]
+	return isValue || isLeased
 }
 
 // checkReplacements refuses the first replacement, if the rules of version 2 apply.
@@ -116,7 +158,8 @@ func (w Tree) checkReplacements(have *trees.Tree, changes []tree.Change) error {
 	if found == nil {
 		return nil
 	}
-	return fmt.Errorf("%s %s\nCheck that it is not broken. If it is right, keep one of the old keys in it for one apply. Nothing was changed",
+	return fmt.Errorf("%s %s\nCheck that it is not broken. If it is right, keep one of the old keys in it for one apply. "+
+		"If it is new, apply it before you remove other files. Nothing was changed",
 		textfile.Quote(found[0].name), found[0].problem())
 }
 

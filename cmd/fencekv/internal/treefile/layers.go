@@ -42,7 +42,7 @@ func (w Tree) Merge(ctx context.Context, a *cli.App, prefix string, f *Flags) (T
 		if err != nil {
 			return w, err
 		}
-		layer.Notes = slices.Concat(layer.Notes, w.warnOfFolder(layer, f), warnOfRootedFile(layer, layers))
+		layer.warnings = slices.Concat(layer.warnings, w.warnOfFolder(layer, f), warnOfRootedFile(layer, layers))
 		layers = append(layers, layer)
 	}
 	layers[0] = w
@@ -164,10 +164,19 @@ func (w Tree) Compare(have *trees.Tree, prune bool) (changes []tree.Change, kind
 			notes = append(notes, layer.name+": warning: contains no keys")
 		}
 	}
-	if prune {
-		notes = append(notes, w.warnOfReplacements(have, changes)...)
-	}
 	return changes, kinds, notes
+}
+
+// WarnOfFiles returns the warnings of files that may be broken or misplaced, given the changes from Compare. They
+// are no notes, because a saved plan has those, and its checksum and request IDs must not differ between releases.
+func (w Tree) WarnOfFiles(have *trees.Tree, changes []tree.Change, prune bool) (warnings []string) {
+	for _, layer := range w.allLayers() {
+		warnings = append(warnings, layer.warnings...)
+	}
+	if prune {
+		warnings = append(warnings, w.warnOfReplacements(have, changes)...)
+	}
+	return append(warnings, w.warnOfLostOverrides(have, changes)...)
 }
 
 // allLayers returns the source, and then its overrides.

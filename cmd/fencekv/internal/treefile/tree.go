@@ -40,6 +40,7 @@ type Tree struct {
 	strict   bool         // the rules of version 2 apply
 	blank    []string     // the parsed files with only white space
 	sections []parsedFile // the files of a directory that are sections
+	warnings []string     // see WarnOfFiles
 
 	Origin string // the prefix that the keys were read from; empty for files
 
