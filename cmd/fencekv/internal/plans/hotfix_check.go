@@ -87,14 +87,12 @@ type hotfix struct {
 	At       string      `json:"at,omitempty"`
 
 	key, name string // with and without the prefix
-	version   uint64 // to which the plan returns the key; 0 if it deletes the key
+	version   uint64 // see versionBeforeHotfix
 }
 
 func newHotfix(prefix string, c tree.Change, v verdict, w keyWrite, past keyPast) *hotfix {
 	h := &hotfix{Verdict: v, Revision: w.Revision, Author: w.Author, Person: w.Person, Reason: w.Reason, At: w.At, key: prefix + c.Key, name: c.Key}
-	if i := slices.IndexFunc(past.writes, func(w keyWrite) bool { return w.isPlanned }); i >= 0 && !past.deletes {
-		h.version = past.writes[i].Version
-	}
+	h.version = past.versionBeforeHotfix()
 	return h
 }
 
@@ -209,7 +207,7 @@ var whyNotRefused = map[verdict]string{
 	changesPassword: "passwords are not compared",
 	lacksHistory:    "its history is too short to compare",
 	precedesRestore: "it was written before a restore",
-	precedesTargets: "it is older than all known writes of a target",
+	precedesTargets: "no target is known to have written before it",
 }
 
 // noteReport warns of the hotfixes that don't refuse the plan, unless an earlier report has them. That may be nil.

@@ -112,13 +112,36 @@ func (k keyPast) splitAtLastWrite() (last *keyWrite, earlier []keyWrite, hasMark
 		return nil, nil, false
 	}
 	end := 0
-	for end < len(writes) && !isMarked(writes[end].RequestID) {
+	for end < len(writes) && !writes[end].isLastingMark() {
 		if beginsWithUndo(writes[end:]) {
 			end++
 		}
 		end++
 	}
 	return &writes[0], writes[1:min(end+1, len(writes))], end < len(writes)
+}
+
+// isLastingMark reports whether a target has made the write, and its rollout has not failed. An abort leaves no
+// undo in a key that a hotfix has replaced.
+func (w keyWrite) isLastingMark() bool { return isMarked(w.RequestID) && !w.hasFailed }
+
+// versionBeforeHotfix returns the version that ends a hotfix, or 0 if that takes a delete. It is the one that the
+// plan returns to, unless that has failed a rollout.
+func (k keyPast) versionBeforeHotfix() uint64 {
+	planned := slices.IndexFunc(k.writes, func(w keyWrite) bool { return w.isPlanned })
+	if planned < 0 || k.deletes {
+		return 0
+	}
+	for _, w := range k.writes[planned:] {
+		switch {
+		case w.hasFailed:
+		case w.Deleted:
+			return 0
+		default:
+			return w.Version
+		}
+	}
+	return 0
 }
 
 func beginsWithUndo(writes []keyWrite) bool {

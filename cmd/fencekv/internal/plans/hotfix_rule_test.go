@@ -18,10 +18,13 @@ func parsePast(writes, planned string) keyPast {
 	for i, text := range strings.Fields(writes) {
 		how, value, _ := strings.Cut(text, "=")
 		n := uint64(i + 1)
-		w := keyWrite{ValueMeta: wire.ValueMeta{Revision: 10 * n, Token: n + 1, RequestID: "1"}, isPlanned: value == planned}
+		w := keyWrite{ValueMeta: wire.ValueMeta{Version: n, Revision: 10 * n, Token: n + 1, RequestID: "1"}, isPlanned: value == planned}
 		switch how {
 		case "target":
 			w.RequestID += targetMark
+		case "aborted": // after a hotfix had replaced it
+			w.RequestID += targetMark
+			w.hasFailed = true
 		case "rollback":
 			w.Reason = history.RollbackReason(1, rollouts.UndoReason) // as somebody may type it
 			past.writes[i-1].hasFailed = true
@@ -83,6 +86,9 @@ func TestJudgeHotfix(t *testing.T) {
 		{"target=1 target=2 undo=1 put=3", "2", marked, false, revertsHotfix, 40},
 		{"target=1 put=2 target=3 undo=2 put=4", "1", marked, false, revertsHotfix, 50},
 		{"target=1 undo=- put=2", "-", marked, false, revertsHotfix, 30},
+		{"target=1 aborted=2 put=3", "1", marked, false, revertsHotfix, 30},
+		{"target=1 aborted=2 put=3", "2", marked, false, revertsHotfix, 30},
+		{"aborted=1 put=2", "-", marked, false, revertsHotfix, 20},
 
 		// The limits.
 		{"target=1 put=2", "1", marked, true, changesPassword, 20},
@@ -107,6 +113,15 @@ func TestJudgeHotfix(t *testing.T) {
 		past.isPassword = c.isPassword
 		if got, write := judgeHotfix(past, c.prefix); got != c.want || write.Revision != c.revision {
 			t.Errorf("%q and then %s, with %+v: got %q of revision %d, want %q of %d", c.writes, c.planned, c.prefix, got, write.Revision, c.want, c.revision)
+		}
+	}
+}
+
+// If this fails, the advice to end a hotfix brings back a value that has failed a rollout.
+func TestVersionBeforeHotfix(t *testing.T) {
+	for writes, want := range map[string]uint64{"target=1 target=2 put=3": 2, "target=1 aborted=2 put=3": 1, "aborted=2 put=3": 0} {
+		if got := parsePast(writes, "2").versionBeforeHotfix(); got != want {
+			t.Errorf("%q: got version %d, want %d", writes, got, want)
 		}
 	}
 }
