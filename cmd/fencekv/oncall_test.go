@@ -119,6 +119,17 @@ func inService(t *testing.T, test func(*service)) {
 	synctest.Test(t, func(t *testing.T) { test(newService(t)) })
 }
 
+// If this fails, doctor can't tell an outage from a refused change.
+func TestSicknessIsMeasured(t *testing.T) {
+	inService(t, func(s *service) {
+		fails := func(context.Context) error { return errors.New("no database") }
+		trees := s.store.Connect(client.Config{}).Follow(s.t.Context(), "app/", client.Health(fails, 2*time.Second))
+		go trees(func(*client.Tree, error) bool { return s.t.Context().Err() == nil })
+		time.Sleep(3 * time.Second)
+		s.measures(`sickness_causes{prefix="app/",state="unclear"} 1`)
+	})
+}
+
 // If this fails, an edit that breaks a service goes unnoticed, or the good rollout before it gets the blame.
 func TestRefusedEditIsShown(t *testing.T) {
 	inService(t, func(s *service) {

@@ -17,6 +17,7 @@ var (
 	changeState   = prometheus.NewDesc("fencekv_change_state", "1 for the state of the newest change of a followed prefix, and 0 for the others.", []string{"prefix", "state"}, nil)
 	consumers     = prometheus.NewDesc("fencekv_consumers", "Consumers of a prefix. Those that lag also count as trying or waiting.", []string{"prefix", "state"}, nil)
 	refusalCauses = prometheus.NewDesc("fencekv_refusal_causes", "Causes for which consumers fail: found in a change of the prefix, or unclear for its consumers.", []string{"prefix", "state"}, nil)
+	sickCauses    = prometheus.NewDesc("fencekv_sickness_causes", "Those of fencekv_refusal_causes whose consumers all run, and fail their health checks.", []string{"prefix", "state"}, nil)
 )
 
 // treeCollector says how the consumers of each prefix are doing. It walks over all their keys.
@@ -24,7 +25,7 @@ type treeCollector struct{ node Node }
 
 // Describe implements prometheus.Collector.
 func (treeCollector) Describe(to chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{rolloutCache, followedTrees, changeState, consumers, refusalCauses} {
+	for _, desc := range []*prometheus.Desc{rolloutCache, followedTrees, changeState, consumers, refusalCauses, sickCauses} {
 		to <- desc
 	}
 }
@@ -35,9 +36,16 @@ func (c treeCollector) Collect(to chan<- prometheus.Metric) {
 	trees, causes := rollouts.Trees(s, expiry.ClockOf(c.node).Now(), func(string) bool { return true })
 	to <- prometheus.MustNewConstMetric(followedTrees, prometheus.GaugeValue, float64(len(trees)))
 	to <- prometheus.MustNewConstMetric(rolloutCache, prometheus.GaugeValue, float64(rollouts.CacheBytes()))
-	counted := map[[2]string]float64{}
+	counted, sick := map[[2]string]float64{}, map[[2]string]float64{}
 	for _, cause := range causes {
-		counted[[2]string{cause.Prefix, map[bool]string{true: "found", false: "unclear"}[cause.Found]}]++
+		labels := [2]string{cause.Prefix, map[bool]string{true: "found", false: "unclear"}[cause.Found]}
+		counted[labels]++
+		if cause.Sick == cause.Consumers && cause.Crashed == 0 {
+			sick[labels]++
+		}
+	}
+	for labels, n := range sick {
+		to <- prometheus.MustNewConstMetric(sickCauses, prometheus.GaugeValue, n, labels[:]...)
 	}
 	for labels, n := range counted {
 		to <- prometheus.MustNewConstMetric(refusalCauses, prometheus.GaugeValue, n, labels[:]...)

@@ -102,6 +102,7 @@ func checkTable(t *testing.T, scraped []series) {
 	// These appear only with their first event.
 	served := map[string]bool{"fencekv_principal_refusals_total": true, "fencekv_principal_throttled_total": true, "fencekv_watch_ends_total": true}
 	served["fencekv_refusal_causes"] = true    // it has a series only while a consumer fails
+	served["fencekv_sickness_causes"] = true   // or is sick
 	served["fencekv_unseen_principals"] = true // or may not report
 	histogramPart := regexp.MustCompile(`_(bucket|sum|count)$`)
 	for _, s := range scraped {
