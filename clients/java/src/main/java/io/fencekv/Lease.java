@@ -76,9 +76,9 @@ public final class Lease extends KeyWriter implements AutoCloseable {
   }
 
   /**
-   * Calls a listener once, in a new thread, when the lease is or was lost before its release. If no
-   * thread can start, the listener runs in the lease's thread, or in this one for a past loss. If
-   * it throws an OutOfMemoryError, it is called again.
+   * Calls a listener once, in a thread of its own, when the lease is or was lost before its
+   * release. If no thread can start, listeners share the lease's thread, or run in this one for a
+   * past loss. If one throws an OutOfMemoryError, it is called again.
    */
   public void onLost(Consumer<? super LeaseLostException> listener) {
     term.onLost(Objects.requireNonNull(listener, "listener"));

@@ -36,6 +36,11 @@ interface Platform {
   /** Waits for an item, but for a tick at most. Returns null without one, or if interrupted. */
   <T> T poll(BlockingQueue<T> queue, long millis);
 
+  /** Waits for a tick at most. An interrupt may end it early, and so may an unpark. */
+  default void park(long millis) {
+    poll(new LinkedBlockingQueue<>(), millis);
+  }
+
   /** Opens a TCP connection. */
   Wire connect(Endpoint endpoint, InetAddress address, long deadline) throws IOException;
 

@@ -14,6 +14,7 @@ import java.util.Set;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLException;
 import javax.net.ssl.SSLParameters;
@@ -64,6 +65,13 @@ class SystemPlatform implements Platform {
       Thread.currentThread().interrupt();
       return null;
     }
+  }
+
+  // Unlike a wait for a queue, this allocates nothing.
+  @Override
+  public void park(long millis) {
+    running();
+    LockSupport.parkNanos(Math.min(millis, TICK) * 1_000_000);
   }
 
   @Override

@@ -4,14 +4,14 @@ import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.Objects;
 import java.util.Set;
-import java.util.concurrent.ArrayBlockingQueue;
-import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.locks.LockSupport;
 import java.util.function.Consumer;
 import java.util.function.LongSupplier;
 
 /**
  * The time of a lease. A thread extends it, but every check reads the clocks itself. A check, a
- * release and the notice of a loss all work with a full heap.
+ * release and the way from that thread's wait to a single listener don't even try to allocate. With
+ * a full heap, a try can take many seconds to fail, because other threads' collections overtake it.
  */
 final class Term {
   static final Set<String> ENDS_LEASE = Set.of("not_holder", "forbidden", "unauthenticated");
@@ -28,7 +28,7 @@ final class Term {
   private final long grace;
   private final Pace pace;
   private final Hedge renewal;
-  private final BlockingQueue<Boolean> ended = new ArrayBlockingQueue<>(1);
+  private volatile Thread thread; // null until it runs
   private volatile Throwable shortage; // since the last renewal, or null
 
   // Guarded by this.
@@ -81,11 +81,11 @@ final class Term {
     long left = leaseLeft() - grace;
     if (left <= 0 && lost == null) {
       lateBecause = renewal.trouble();
-      lose(LATE);
+      markLost(LATE);
     }
     left = Math.min(left, runtimeLeft.getAsLong());
     if (left <= 0) {
-      lose(OVER_TIME);
+      markLost(OVER_TIME);
     }
     return lost != null || released ? 0 : left;
   }
@@ -97,8 +97,8 @@ final class Term {
   }
 
   void onLost(Consumer<? super LeaseLostException> listener) {
-    LeaseLostException spare = lossBecause("the heap is full");
-    Runnable once = () -> Log.notifyListener(listener, lossOr(spare));
+    var loss = new LeaseLostException(grant.text("resource"), grant.number("token"), this);
+    Runnable once = () -> Log.notifyListener(listener, loss);
     var notice = new Notice(once, Loops.surviving(once));
     synchronized (this) {
       if (timeLeft() > 0) {
@@ -115,19 +115,16 @@ final class Term {
   }
 
   /** Ends the renewals. */
-  synchronized void release() {
-    released = true;
-    ended.offer(true);
+  void release() {
+    synchronized (this) {
+      released = true;
+    }
+    LockSupport.unpark(thread);
   }
 
-  synchronized void lose(String why) {
-    if (lost == null && !released) {
-      lost = why;
-      ended.offer(true);
-      while (!notices.isEmpty() && startThread(notices.peek())) { // the rest is left to end
-        notices.remove();
-      }
-    }
+  void lose(String why) {
+    markLost(why);
+    LockSupport.unpark(thread);
   }
 
   synchronized LeaseLostException loss() {
@@ -143,29 +140,29 @@ final class Term {
     return new LeaseLostException(grant.text("resource"), grant.number("token"), why);
   }
 
-  private LeaseLostException lossOr(LeaseLostException spare) {
-    try {
-      return loss();
-    } catch (OutOfMemoryError e) {
-      return spare;
+  private synchronized void markLost(String why) {
+    if (lost == null && !released) {
+      lost = why;
     }
   }
 
-  /** Is the last step of the lease's thread. It serves the listeners that got no thread. */
+  /** Is the last step of the lease's thread. It serves the listeners. */
   private void end(Tasks tasks, Throwable failure) {
     if (timeLeft() > 0) {
       lose(Trouble.describeEnd(failure));
     }
+    tasks.remove(this);
     while (!deliverRound()) {
       Loops.pause();
     }
-    tasks.remove(this);
+    if (countNotices() > 0) { // the last one needs no new thread, because this one is free
+      takeNotice().untilHeard().run();
+    }
   }
 
-  /** Gives each notice one try, and reports whether none is left. */
+  /** Gives each notice one try while several are left, and reports whether at most one is. */
   private boolean deliverRound() {
-    for (int left = countNotices(); left > 0; left--) {
-      Thread.interrupted(); // it was not meant for a listener
+    for (int left = countNotices(); left > 0 && countNotices() > 1; left--) {
       Notice notice = takeNotice();
       try {
         if (!startThread(notice)) {
@@ -179,15 +176,18 @@ final class Term {
         }
       }
     }
-    return countNotices() == 0;
+    return countNotices() <= 1;
   }
 
   private synchronized int countNotices() {
     return lost == null ? 0 : notices.size();
   }
 
-  private synchronized Notice takeNotice() {
-    return notices.remove();
+  private Notice takeNotice() {
+    Thread.interrupted(); // it was not meant for a listener
+    synchronized (this) {
+      return notices.remove();
+    }
   }
 
   private synchronized void putBack(Notice notice) {
@@ -204,14 +204,19 @@ final class Term {
   }
 
   private void keepRenewing(Tasks tasks) {
-    while (timeLeft() > 0 && !Platform.isInterrupted()) {
+    thread = Thread.currentThread();
+    while (!Platform.isInterrupted()) {
+      long wait = timeToRenewal();
+      long left = timeLeft(); // is read last, so that a jump of the clock starts no futile renewal
+      if (left == 0) {
+        return;
+      }
       if (tasks.isClosed()) { // the client's close may have been cut short
         lose(CLOSED);
         return;
       }
-      long wait = timeToRenewal();
       if (wait > 0) {
-        platform.poll(ended, wait);
+        platform.park(Math.min(wait, left));
       } else {
         renew(this::timeLeft);
       }

@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
 import java.util.List;
+import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.LockSupport;
 
@@ -19,9 +20,9 @@ final class FullHeapProgram {
   private FullHeapProgram() {}
 
   public static void main(String[] args) {
-    var clock = new SkewedClock();
+    var host = new Host();
     Fencekv kv = Fencekv.builder().environment(System.getenv()).timeout(Remote.PATIENCE)
-        .build(clock);
+        .build(host);
     kv.put("app/a", "1");
     Registration server = kv.register("servers/", "web:80", Duration.ofSeconds(1));
     Registration leaving = kv.register("servers/", "web:81", Duration.ofHours(1));
@@ -34,12 +35,15 @@ final class FullHeapProgram {
     Lease expiring = kv.lock("expiring", LockOptions.defaults().withTtl(ttl));
     var heard = new AtomicBoolean();
     heard.set(heard.get()); // links these methods while that is possible
-    clock.suspend(Duration.ZERO);
+    long jump = ttl.toMillis();
     expiring.onLost(loss -> heard.set(true));
     Runnable[] closes = {closing::close, leaving::close};
 
+    // While other threads keep running out of memory, a single allocation can take a minute to
+    // fail. So they wait until this thread has made its last one.
+    host.holdsOthers = true;
     long began = System.nanoTime();
-    LockSupport.parkNanos(1);
+    LockSupport.parkNanos(SECOND / 4);
     fill(1 << 12);
     fill(1);
     for (Runnable close : closes) {
@@ -49,10 +53,11 @@ final class FullHeapProgram {
         // No program calls close a second time.
       }
     }
-    clock.suspend(ttl);
+    host.holdsOthers = false;
+    host.suspended = jump;
+    began = System.nanoTime();
     while (System.nanoTime() - began < (heard.get() ? 2 * SECOND : PATIENCE)) {
       LockSupport.parkNanos(SECOND / 4);
-      fill(1);
     }
     boolean heardInTime = heard.get();
     ballast = null;
@@ -82,6 +87,27 @@ final class FullHeapProgram {
       }
     } catch (OutOfMemoryError e) {
       // The heap is full.
+    }
+  }
+
+  /** The real platform, which can hold other threads in their waits, and set the clock forward. */
+  private static final class Host extends SystemPlatform {
+    volatile boolean holdsOthers;
+    volatile long suspended;
+    private final Thread main = Thread.currentThread();
+
+    @Override
+    public long wall() {
+      return super.wall() + suspended;
+    }
+
+    @Override
+    public <T> T poll(BlockingQueue<T> queue, long millis) {
+      T item = super.poll(queue, millis);
+      while (holdsOthers && Thread.currentThread() != main) {
+        Loops.pause();
+      }
+      return item;
     }
   }
 }

@@ -67,6 +67,11 @@ class PlayedNetwork extends SystemPlatform {
   }
 
   @Override
+  public void park(long millis) {
+    super.park(Math.min(millis, 5));
+  }
+
+  @Override
   public Wire connect(Endpoint endpoint, InetAddress address, long deadline) {
     var line = new Line();
     lines.add(line);

@@ -5,12 +5,16 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import com.sun.management.ThreadMXBean;
+import java.lang.management.ManagementFactory;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Consumer;
 import java.util.function.Supplier;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
@@ -58,6 +62,26 @@ class ShortageTest extends Story {
     Remote.await(() -> host.refusals.get() > 0);
     host.refused = "none";
     Remote.await(() -> lease.remaining().toMinutes() > 45);
+  }
+
+  // With a full heap, each try to allocate could delay the listener by many seconds.
+  @Test
+  void lossReachesAListenerWithoutAllocating() {
+    var threads = (ThreadMXBean) ManagementFactory.getThreadMXBean();
+    Lease lease = starved.lock(key, HOUR);
+    Thread renewer = Thread.getAllStackTraces().keySet().stream()
+        .filter(thread -> thread.getName().endsWith(key)).findAny().orElseThrow();
+    var atListener = new AtomicLong(-1);
+    Consumer<Object> measure = loss -> atListener.set(threads.getCurrentThreadAllocatedBytes());
+    measure.accept(null); // links its calls
+    atListener.set(-1);
+    lease.onLost(measure);
+    Remote.await(() -> renewer.getState() == Thread.State.TIMED_WAITING);
+    @SuppressWarnings("deprecation") // Java 17 has no threadId
+    long atWait = threads.getThreadAllocatedBytes(renewer.getId());
+    host.pass(Duration.ofHours(1));
+    Remote.await(() -> atListener.get() >= 0);
+    assertEquals(atWait, atListener.get());
   }
 
   @Test
