@@ -43,8 +43,7 @@ final class Monitors {
 
   /** Calls that can't block in these places, because of what they are called on. */
   private static final Set<String> HARMLESS = Set.of(
-      "io.fencekv.Term java.util.function.LongSupplier#getAsLong", // reads the clocks
-      "io.fencekv.Term java.util.concurrent.BlockingQueue#offer"); // without a timeout
+      "io.fencekv.Term java.util.function.LongSupplier#getAsLong"); // reads the clocks
 
   /** These run their last argument in another thread. */
   private static final Set<String> STARTS_THREAD = Set.of("io.fencekv.Platform#start",
