@@ -22,6 +22,7 @@ type failure struct {
 	crashes  int
 	kills    int           // silent crashes with other keys right before it. They make a loop, but excuse no change
 	reported bool          // a process has said that it fails. An end without that may have been meant
+	rejected bool          // that was about its keys or its program, and not only about its health check
 	late     bool          // a process has crashed with keys with which it had been healthy
 	longest  time.Duration // life of a process between two crashes
 
@@ -50,7 +51,7 @@ func (f *Fleet) noteFailure(i *instance, p *process) {
 	if x != nil && !refused && f.countsApart(x, p) {
 		x = nil
 	}
-	if x == nil || !f.continues(x, p, began) || refused && f.isFirstRefusal(x, began) {
+	if x == nil || !f.continues(x, p, began) || refused && f.isFirstRefusal(x, p, began) {
 		x = &failure{instance: i, first: p, began: began, kills: f.killsBefore(x, p)}
 		i.failures = append(i.failures, x)
 	} else if p.end != running {
@@ -58,6 +59,7 @@ func (f *Fleet) noteFailure(i *instance, p *process) {
 	}
 	x.last, x.latest = p, latest
 	x.reported = x.reported || refused
+	x.rejected = x.rejected || refused && !p.isUncured()
 	x.late = x.late || f.isLate(p, latest)
 	if p.end.isCrash() {
 		x.crashes++
@@ -65,15 +67,20 @@ func (f *Fleet) noteFailure(i *instance, p *process) {
 }
 
 // firstFailed returns the first keys with which a process has failed since it was healthy. Not all clients say
-// that, but their earlier reports do.
+// that, but their earlier reports do. A sickness doesn't excuse a later refusal of keys, or a health check would
+// weaken the protection.
 func firstFailed(p *process) version {
 	first := p.version()
 	if p.hasDiedTrying() { // that is worse than an earlier refusal, which therefore doesn't excuse it
 		return first
 	}
+	rejects := p.rejectsKeys()
 	for r := range p.reports(anyValue) {
 		if r.State == wire.ConsumerHealthy && r.Failed == 0 {
 			break
+		}
+		if r.Sick && rejects {
+			return first
 		}
 		if r.State == wire.ConsumerRefused {
 			first = newVersion(r.Revision, r.Held)
@@ -101,10 +108,13 @@ func (f *Fleet) continues(x *failure, p *process, keys version) bool {
 }
 
 // isFirstRefusal reports whether a refusal of some keys is news, because they differ from those with which
-// processes may only have been deployed.
-func (f *Fleet) isFirstRefusal(x *failure, keys version) bool {
+// processes have only been sick, or may only have been deployed.
+func (f *Fleet) isFirstRefusal(x *failure, p *process, keys version) bool {
+	if x.reported {
+		return !x.rejected && x.crashes < 2 && p.rejectsKeys() && !f.past.isSame(x.last.layers, x.latest, keys)
+	}
 	soFar := *x // examine keeps its result
-	return !x.reported && !f.past.isSame(x.last.layers, x.latest, keys) && f.collectFailure(&soFar).mayBeMeant()
+	return !f.past.isSame(x.last.layers, x.latest, keys) && f.collectFailure(&soFar).mayBeMeant()
 }
 
 // follows reports whether a process has soon taken the place of the last one of a failure.

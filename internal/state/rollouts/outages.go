@@ -13,9 +13,9 @@ import (
 type outageFacts struct {
 	canaryFails   bool // one has the change, and fails for another reason
 	canaryTries   bool // an admitted one has no result yet
-	canaryWorks   bool // one is healthy with the change
+	canaryWorks   bool // one passes its health check with the change
 	heldBackSick  bool // one that is held back fails its health check
-	heldBackWork  bool // one that is held back is healthy
+	heldBackWork  bool // one that is held back passes its health check
 	heldBackTries bool // one that is held back waits for the first pass of its health check
 }
 
@@ -45,7 +45,7 @@ func findOutage(cohorts []*cohort) (worst outageCase) {
 	for _, c := range cohorts {
 		worst = max(worst, judgeOutage(outageFacts{
 			canaryFails:   c.failing,
-			canaryTries:   len(c.admitted) > 0,
+			canaryTries:   len(c.admitted) > c.healthy,
 			canaryWorks:   c.working,
 			heldBackSick:  slices.ContainsFunc(c.queue, func(p *process) bool { return p.Sick }),
 			heldBackWork:  slices.ContainsFunc(c.queue, (*process).showsServiceWorks),
@@ -55,4 +55,18 @@ func findOutage(cohorts []*cohort) (worst outageCase) {
 	return worst
 }
 
-func (p *process) showsServiceWorks() bool { return p.State == wire.ConsumerHealthy && !p.OnlyForks }
+// isAllSick reports whether a service has nobody left but canaries that were sick before, and still are.
+func (c *cohort) isAllSick() bool { return c.sick && len(c.admitted)+len(c.queue) == 0 }
+
+// needsSickCanary reports whether a service may have an outage that none of its canaries can notice. The next
+// consumer must then join them, because it can show whether the change ends the outage.
+func (c *cohort) needsSickCanary() bool {
+	return len(c.admitted) > 0 && !c.failing && len(c.queue) > 0 && c.queue[0].Sick &&
+		!slices.ContainsFunc(c.admitted, (*process).checksItself) && !slices.ContainsFunc(c.queue, (*process).showsServiceWorks)
+}
+
+func (p *process) checksItself() bool { return p.HasCheck && !p.OnlyForks }
+
+func (p *process) showsServiceWorks() bool {
+	return p.State == wire.ConsumerHealthy && p.checksItself()
+}

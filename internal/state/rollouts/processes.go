@@ -151,6 +151,11 @@ func (p *process) isUncured() bool {
 	return false
 }
 
+// rejectsKeys reports whether its latest refusal has another reason than its health check.
+func (p *process) rejectsKeys() bool {
+	return !p.isUncured() && (p.State == wire.ConsumerRefused || p.State == wire.ConsumerTrying && p.Failed != 0)
+}
+
 // countsAsSick reports whether it is sick, or has stopped in good order before it was cured.
 func (p *process) countsAsSick() bool { return p.Sick || p.end == stopped && p.isUncured() }
 
@@ -200,7 +205,7 @@ func (p *process) lifetime(nowMs int64) time.Duration {
 
 // hasDiedTrying reports whether new keys have ended a process that had stayed up with all earlier ones.
 func (p *process) hasDiedTrying() bool {
-	return p.end.isCrash() && p.State == wire.ConsumerTrying && p.Running != 0 && p.Revision > p.Failed
+	return p.end.isCrash() && p.State == wire.ConsumerTrying && p.Revision > p.Failed && (p.Running != 0 || p.isUncured())
 }
 
 func anyValue(*fsm.Value) bool { return true }

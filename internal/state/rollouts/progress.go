@@ -21,7 +21,9 @@ type cohort struct {
 	spent    int64      // that had the change, and have ended
 	queue    []*process // the oldest first
 	failing  bool       // one has tried the change, and fails for another reason
-	working  bool       // one is healthy with the change
+	sick     bool       // one that runs has tried the change, and still fails its health check
+	healthy  int        // how many of the admitted ones are healthy with the change
+	working  bool       // one passes its health check with the change
 }
 
 // indexOf returns the place of p in the queue, or -1. p may be nil.
@@ -142,12 +144,14 @@ func (sc *scope) countStage(p *wire.StageProgress, consumers []judged, places []
 				}
 			case isNewest && j.unrelated && j.fails():
 				c.failing = c.failing || hasChange
+				c.sick = c.sick || hasChange && process.Sick && process.hasTried(change)
 				p.Unaffected++
 			case isNewest && j.state == wire.ConsumerHealthy && !process.hasTried(change):
 				p.Unaffected++
 			case isNewest && j.state == wire.ConsumerHealthy:
 				p.Healthy++
-				c.working = true
+				c.healthy++
+				c.working = c.working || process.showsServiceWorks()
 				fallthrough
 			default:
 				p.Admitted++
@@ -206,7 +210,8 @@ func (st *Stages) fill(p *wire.StageProgress, cohorts []*cohort) {
 	case spread && slices.ContainsFunc(cohorts, func(c *cohort) bool { return lacksCanary(c) && c.spent > 0 }):
 		p.Failure = "all consumers of a service that had the change have stopped"
 		return
-	case p.Untested || p.Consumers == 0 && slices.ContainsFunc(cohorts, func(c *cohort) bool { return c.failing }):
+	case p.Untested, slices.ContainsFunc(cohorts, (*cohort).isAllSick),
+		p.Consumers == 0 && slices.ContainsFunc(cohorts, func(c *cohort) bool { return c.failing }):
 		p.Untested = true
 		return
 	}
@@ -226,9 +231,15 @@ func (st *Stages) fill(p *wire.StageProgress, cohorts []*cohort) {
 	for p.Admitted+p.More < min(size-p.Vacant, p.Consumers) {
 		admit(nextCohort(cohorts, spread))
 	}
+	byService := slices.Contains(st.Sizes, wire.StageEach) // otherwise consumers can only be admitted in order of age
+	for _, c := range cohorts {
+		if c.needsSickCanary() && (byService || c == nextCohort(cohorts, false)) {
+			admit(c)
+		}
+	}
 	switch {
 	case p.More == 0:
-	case slices.Contains(st.Sizes, wire.StageEach):
+	case byService:
 		p.Services = &wire.StageServices{Through: through}
 	default:
 		p.Through = slices.Max(slices.Collect(maps.Values(through)))
