@@ -117,7 +117,7 @@ func TestApplyNamesWhoStopped(t *testing.T) {
 			time.Sleep(time.Second)
 			stop = c.layeredPod("server", "app/")
 		}
-		j.ends(0, `(?s)1 consumer stopped with the change: server \S+ \(3 times\).*rolled out`)
+		j.ends(0, `(?s)note: 1 consumer stopped with the change: server \S+ \(3 times\).*rolled out`)
 	})
 }
 

@@ -52,6 +52,17 @@ func (p *pipeline) describeForScreen(s *wire.RolloutStatus) string {
 	return fmt.Sprintf("%d of %s healthy%s", a.Healthy, term.CountOf(int(a.Admitted), "affected consumer"), describeUnfilled(s))
 }
 
+// nameCanaries returns some of those whom the stages have admitted, as in " on web1, web2". It is for the
+// progress line, which names them before they are healthy.
+func (p *pipeline) nameCanaries(s *wire.RolloutStatus) string {
+	const most = 2 // the line is cut at the edge of the screen
+	a := audienceOf(s)
+	if a == nil || len(a.Names) == 0 || s.HeldBy != s.Prefix || !p.atTerminal() {
+		return ""
+	}
+	return " on " + listNames(a.Names[:min(len(a.Names), most)], a.Admitted)
+}
+
 // describeAudience is for a status whose admitted consumers are healthy. It names them at a terminal, and says once
 // what the rollout can't notice.
 func (p *pipeline) describeAudience(ctx context.Context, s *wire.RolloutStatus) {
@@ -112,7 +123,7 @@ func (p *pipeline) noteStops(a *wire.Audience) {
 		names = append(names, fmt.Sprintf("%s (%s)", s.Name, times))
 	}
 	all := int64(len(names)) + a.MoreStops
-	cli.Notef(p.app, "fencekv: %s stopped with the change: %s\nIf that was not planned, the new values may make a liveness probe fail\n",
+	cli.Notef(p.app, "note: %s stopped with the change: %s\nIf that was not planned, the new values may make a liveness probe fail\n",
 		term.CountOf(int(all), "consumer"), listNames(names, all))
 }
 

@@ -184,7 +184,7 @@ func (p *pipeline) prepareStages(ctx context.Context, s *wire.RolloutStatus) err
 		return p.continueStages(ctx)
 	case s.HeldBy != "":
 		err := fmt.Errorf("the rollout of %s has stages left, so some consumers don't have its change. Nothing was changed\n"+
-			"End it first. To see how: %s", s.HeldBy, trees.StatusCommand(s.HeldBy))
+			"End it first. To see how: %s%s", s.HeldBy, trees.StatusCommand(s.HeldBy), adviseAbort(s))
 		if err := p.refuseForNow(err); err != nil {
 			return err
 		}
@@ -229,4 +229,21 @@ func (p *pipeline) prepareStages(ctx context.Context, s *wire.RolloutStatus) err
 	}
 	p.record.Stages = &rollouts.Stages{Stage: wire.Stage{Sizes: p.stages, Number: 1}, Deleted: deleted}
 	return nil
+}
+
+// adviseAbort returns a line with the command that undoes the rollout which holds consumers back, if that is stuck.
+// Status leaves the command out while the change may be a good one.
+func adviseAbort(s *wire.RolloutStatus) string {
+	line := func(revision uint64) string {
+		return "\nTo undo it: " + trees.EndCommand("abort", s.HeldBy, revision)
+	}
+	if r := s.Rollout; r != nil && r.Prefix == s.HeldBy && r.Phase == wire.PhaseStuck {
+		return line(r.Revision)
+	}
+	for _, r := range s.Overlapping {
+		if r.Prefix == s.HeldBy && r.Phase == wire.PhaseStuck {
+			return line(r.Revision)
+		}
+	}
+	return ""
 }

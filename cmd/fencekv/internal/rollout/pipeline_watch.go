@@ -193,7 +193,7 @@ func (p *pipeline) await(ctx context.Context, task string, reached func(*wire.Ro
 			if countUnfilled(&s) > 0 {
 				timeout = p.timeout + rollouts.SuccessorWait
 			}
-			label.Store(new(task + ": " + p.describeForScreen(&s)))
+			label.Store(new(task + p.nameCanaries(&s) + ": " + p.describeForScreen(&s)))
 			err = fmt.Errorf("%s%s", describeProgress(&s), namesOf(&s, wire.ConsumerTrying, wire.ConsumerWaiting))
 			if s.Blocked {
 				err = fmt.Errorf("%w\n%w", err, errUntested)
