@@ -116,7 +116,7 @@ class HealthCheck:
 
     def _compose(self, is_checked: bool) -> dict[str, Any]:
         """Return the report. A refusal of values wins."""
-        report = {**self._said, "hasCheck": True}
+        report: dict[str, Any] = {**self._said, "hasCheck": True}
         if not is_checked:
             report["onlyForks"] = True
         if is_checked and report["state"] == "healthy":
