@@ -36,7 +36,11 @@ var guides = map[string]guide{
 	"operate/recover":         {edits: []string{"NAME --data DIR", "n1 --data n1"}},
 	"configure/exec-render": {
 		tools: []string{"curl", "nginx"},
-		edits: []string{"/var/cache/", "", "/etc/nginx/", "", "localhost:8080", "localhost:8730"},
+		edits: []string{
+			"/var/cache/", "", "/etc/nginx/", "",
+			"localhost:8080/healthz --check", "localhost:8730/healthz --check", "localhost:8080/healthz -- ", "localhost:8730/healthz -- ",
+			"localhost:8080'", "localhost:8730'",
+		},
 	},
 	"configure/templates":     {},
 	"setup/tls":               {tools: []string{"openssl"}, edits: []string{"IP:10.0.0.1", "IP:127.0.0.1"}, until: "Renew"},

@@ -22,6 +22,7 @@ nginx 2>nginx.log &
 await 'curl -s 127.0.0.1:8731' unconfigured
 
 take 'fencekv exec'; eval "${command:?} 2>exec.log &"
+first=$!
 take 'fencekv render'; eval "$command 2>render.log &"
 both_serve() {
   await 'curl -s 127.0.0.1:8730' "$1 $1"
@@ -37,3 +38,12 @@ fencekv put app/web/limits/rps "it's broken"
 await "$(span 'fencekv rollout status')" "$(span refused)"
 await 'cat render.log' 'test failed'
 both_serve 200
+
+# With only the health check, the instance is healthy once its URL responds.
+fencekv put app/web/limits/rps 300
+both_serve 300
+kill "$first"
+wait "$first" || true
+take 'fencekv exec'; eval "$command 2>health.log &"
+both_serve 300
+await 'fencekv rollout status app/web/' '2 of 2 consumers healthy'
