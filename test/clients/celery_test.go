@@ -15,7 +15,6 @@ import (
 
 // If this fails, a Celery worker that follows the guide undoes a good change when it stops or replaces a process.
 func TestCelery(t *testing.T) {
-	t.Parallel()
 	python := pythonWith(t, "celery")
 	s := newConfigService(t, startConfigNode(t))
 	guide, err := os.ReadFile("../../docs/develop/python.md")
