@@ -235,7 +235,7 @@ func execProgram(t *testing.T, env []string) *exec.Cmd {
 	const prefixes = `for layer in $(echo "$LAYERS" | tr , ' '); do set -- "$@" --prefix "$layer"; done`
 	const run = `exec "$0" exec --watch --wait 0s --healthy-after 1ms --kill-after 1h --name "$NAME" \
 		--cache "$CACHE" ${STRICT:+--strict-cache} --timeout "$TIMEOUT_MS"ms "$@" -- "$COMMAND" ` + asExecCommand
-	cmd := exec.CommandContext(t.Context(), "sh", "-c", prefixes+"\n"+run, os.Getenv(harness.BinaryVariable))
+	cmd := process(t, "sh", "-c", prefixes+"\n"+run, os.Getenv(harness.BinaryVariable))
 	cmd.Env = slices.Concat(withoutSettings(), env, []string{"COMMAND=" + os.Args[0]})
 	return cmd
 }

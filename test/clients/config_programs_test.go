@@ -26,7 +26,7 @@ const asGoConsumer = "follow-config"
 func init() {
 	configPrograms["Java"] = func(t *testing.T, env []string) *exec.Cmd { return java(t, env, "io.fencekv.ConfigProgram") }
 	configPrograms["Go"] = func(t *testing.T, env []string) *exec.Cmd {
-		cmd := exec.CommandContext(t.Context(), os.Args[0], asGoConsumer)
+		cmd := process(t, os.Args[0], asGoConsumer)
 		cmd.Env = append(withoutSettings(), env...)
 		return cmd
 	}

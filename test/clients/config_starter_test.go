@@ -22,7 +22,7 @@ var plainBoot = jvm.BootJars(jvm.BootLogging)
 func (s *lifeStory) useStarter() {
 	words := buildStarterProgram(s.t).Command("starter.Program").Args
 	s.program = func(t *testing.T, env []string) *exec.Cmd {
-		cmd := exec.CommandContext(t.Context(), words[0], words[1:]...)
+		cmd := process(t, words[0], words[1:]...)
 		cmd.Env = append(withoutSettings(), env...)
 		return cmd
 	}

@@ -33,7 +33,6 @@ func TestGunicorn(t *testing.T) {
 	s.program = func(t *testing.T, env []string) *exec.Cmd {
 		cmd := clientProgram(t, env, []string{gunicorn.Main(t), "--preload", "--no-control-socket", "--bind", "fd://3", "web:app"})
 		cmd.ExtraFiles = []*os.File{socket}
-		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // also ends the worker
 		return cmd
 	}
 	master := s.start("PYTHONDONTWRITEBYTECODE=1", "PYTHONPATH=consumers:../../clients/python/src:"+strings.Join(packages, ":"))

@@ -63,7 +63,7 @@ func java(t *testing.T, env []string, args ...string) *exec.Cmd {
 		flags = append(flags, proxy+"Host="+host, proxy+"Port="+port)
 	}
 	words := javaClasses(t).Command(append(flags, args...)...).Args
-	cmd := exec.CommandContext(t.Context(), words[0], words[1:]...)
+	cmd := process(t, words[0], words[1:]...)
 	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { // the settings of whoever runs the test
 		return strings.HasPrefix(v, "FENCEKV_") && !strings.HasPrefix(v, harness.BinaryVariable)
 	}), env...)

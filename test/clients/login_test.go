@@ -105,7 +105,7 @@ func TestLoginAgain(t *testing.T) {
 					if name == "go" {
 						return goWorkload(t, node.URL, file)
 					}
-					cmd := exec.CommandContext(t.Context(), programs[name][0], programs[name][1:]...)
+					cmd := process(t, programs[name][0], programs[name][1:]...)
 					cmd.Env = append(os.Environ(), "FENCEKV_ADDR="+node.URL, "FENCEKV_AUTH_TOKEN=", "FENCEKV_LOGIN_TOKEN_FILE="+file, "PYTHONPATH=../../clients/python/src")
 					if name == "shell" {
 						cmd.Dir = filepath.Dir(file)
@@ -168,7 +168,7 @@ for await (const _ of kv.watch({ prefix: "job/", after: revision - 1, onRetry })
 if (!tokens) throw new Error("the watch has not logged in");`),
 	} {
 		t.Run(name, func(t *testing.T) {
-			cmd := exec.CommandContext(t.Context(), program[0], program[1:]...)
+			cmd := process(t, program[0], program[1:]...)
 			cmd.Env = append(os.Environ(), "FENCEKV_ADDR="+node.URL, "TOKEN="+token, "PYTHONPATH=../../clients/python/src",
 				"FENCEKV_AUTH_TOKEN=ignored", "FENCEKV_LOGIN_TOKEN_FILE=ignored")
 			if output, err := cmd.CombinedOutput(); errors.Is(err, exec.ErrNotFound) {

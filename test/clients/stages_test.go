@@ -60,7 +60,7 @@ func clientProgram(t *testing.T, env, words []string) *exec.Cmd {
 	if _, err := exec.LookPath(words[0]); err != nil {
 		t.Skip("needs Python and Node.js: apt-get install python3 nodejs")
 	}
-	cmd := exec.CommandContext(t.Context(), words[0], words[1:]...)
+	cmd := process(t, words[0], words[1:]...)
 	cmd.Env = slices.Concat(withoutSettings(), []string{"PYTHONPATH=../../clients/python/src"}, env)
 	return cmd
 }
@@ -180,7 +180,7 @@ func (s *stagedService) apply(mode string, flags ...string) func(code int, text 
 
 // startCommand runs fencekv as the administrator. The result waits for the end, and checks the exit code and the output.
 func startCommand(t *testing.T, node *harness.Node, input string, args ...string) func(code int, text string) {
-	cmd := exec.CommandContext(t.Context(), os.Getenv(harness.BinaryVariable), args...)
+	cmd := process(t, os.Getenv(harness.BinaryVariable), args...)
 	cmd.Env = append(withoutSettings(), "FENCEKV_ADDR="+node.URL, "FENCEKV_AUTH_TOKEN="+node.Secret)
 	cmd.Stdin = strings.NewReader(input)
 	ended := make(chan string, 1)
