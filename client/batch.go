@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/fault"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -73,12 +74,12 @@ func (c *Client) Batch(ctx context.Context, ops []Op, options ...WriteOption) ([
 			turns <- struct{}{}
 			sealing.Go(func() {
 				defer func() { <-turns }()
-				results[i].Err = line.finalError(a.endpoint.url, r.Err, false, !c.sealRefused(ctx, &line, ops[i].key))
+				results[i].Err = line.finalError(a.endpoint.URL, r.Err, false, !c.sealRefused(ctx, &line, ops[i].key))
 			})
 			continue
 		}
 		mayHaveApplied := a.resent || passedProxy(a.Header) && (wasReceived(r.Err) || hasApplied(r.Err))
-		results[i].Err = line.finalError(a.endpoint.url, r.Err, false, mayHaveApplied)
+		results[i].Err = line.finalError(a.endpoint.URL, r.Err, false, mayHaveApplied)
 	}
 	sealing.Wait()
 	return results, nil
@@ -163,7 +164,7 @@ func readResults(answers io.Reader, count int, otherNodes bool) ([]Result, error
 		}
 	}
 	if undecided != nil {
-		return nil, &tryError{err: undecided, sent: mayHaveApplied}
+		return nil, &fault.Error{Err: undecided, Sent: mayHaveApplied}
 	}
 	return results, nil
 }

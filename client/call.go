@@ -17,6 +17,9 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 
+	"github.com/fencekv/fencekv/client/internal/fault"
+	"github.com/fencekv/fencekv/client/internal/nodes"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 	"github.com/fencekv/fencekv/internal/calltrace"
@@ -69,7 +72,9 @@ type Call struct {
 	Open func() (io.ReadCloser, int64, error)
 
 	// traffic comes from the context in do. Whoever makes single tries sets it.
-	traffic traffic
+	traffic traffic.Kind
+	// stay keeps the put of a report at a busy node; nil for other calls.
+	stay *reportStay
 	// unhurried spares the node the pings during a Wait. Its silence then shows only in other calls, or at the deadline.
 	unhurried bool
 	// hedged means that the call renews a Lease, see hedge.go.
@@ -81,7 +86,7 @@ type Call struct {
 	// store is the ID of the store that the revisions in the call come from; empty if it is not known.
 	store string
 	// first is where to send the first try. Default: as for all others.
-	first target
+	first nodes.Target
 	// hasSpare means that another target is left if this try fails.
 	hasSpare bool
 	// scope is the key or resource under which the call can be sealed; empty if it can't.
@@ -109,10 +114,10 @@ type Answer struct {
 	Body   []byte
 	Sent   time.Time // when the try that got this answer was sent, with its monotonic reading
 
-	endpoint target     // that answered
-	resent   bool       // an earlier try may have taken effect
-	compact  *linkCall  // has a result, which replaces Status, Header and Body; may be nil
-	page     *storePage // replaces Body if the node has sent a page in the compact form
+	endpoint nodes.Target // that answered
+	resent   bool         // an earlier try may have taken effect
+	compact  *linkCall    // has a result, which replaces Status, Header and Body; may be nil
+	page     *storePage   // replaces Body if the node has sent a page in the compact form
 }
 
 // header returns the header of a, which may be nil.
@@ -156,14 +161,14 @@ func (c *Client) doTraced(ctx context.Context, op Call) (*Answer, error) {
 // do is Do for a call that states its scope and its wait.
 func (c *Client) do(ctx context.Context, op Call) (*Answer, error) {
 	start := time.Now()
-	op.traffic = trafficOf(ctx)
+	op.traffic = traffic.Of(ctx)
 	op.deadline = earlier(start.Add(c.cfg.Timeout+op.Wait), op.deadline) // a context would need a timer
 	if err := op.validate(); err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}
 	if c.plain.limits(&op) {
-		if err := c.plain.begin(ctx, op.deadline, c.allowedCalls); err != nil {
-			return nil, op.finalError(c.nextEndpoint().url, &tryError{err: err}, true, op.resent)
+		if err := c.plain.begin(ctx, op.deadline, func() int { return c.allowedCalls(ctx, &op) }); err != nil {
+			return nil, op.finalError(c.nextEndpoint().URL, &fault.Error{Err: err}, true, op.resent)
 		}
 		defer c.plain.end()
 	}
@@ -191,8 +196,8 @@ func (c *Client) repeat(ctx context.Context, op *Call, s retryState, start time.
 	}
 	var beforeLate tryResult // the last failure before a round that began too late to expect a response
 	for tries, received := 1, start; ; tries++ {
-		var endpoint target
-		if endpoint, op.hasSpare = c.nextTarget(op.routing(), s.tried); tries == 1 {
+		var endpoint nodes.Target
+		if endpoint, op.hasSpare = c.nodes.Next(op.routing(), s.tried); tries == 1 {
 			endpoint = cmp.Or(op.first, endpoint)
 		}
 		a, err := c.try(ctx, op, endpoint)
@@ -208,12 +213,12 @@ func (c *Client) repeat(ctx context.Context, op *Call, s retryState, start time.
 		if err == nil || wasReceived(err) {
 			received = time.Now()
 		}
-		stay := stayAfter(ctx, endpoint, err)
+		stay := op.stay.after(ctx, endpoint, err)
 		if result.rules.Has(wire.TryLater|wire.TryElsewhere) && !s.excuses(err) && stay <= 0 {
-			c.endpoints.switchFrom(endpoint, err) // also for the next call, if this one ends here
+			c.nodes.SwitchFrom(endpoint, err) // also for the next call, if this one ends here
 		}
 		var d decision
-		endsRound := stay > 0 || c.endpoints.isLast(op.routing(), s.tried, endpoint)
+		endsRound := stay > 0 || c.nodes.IsLast(op.routing(), s.tried, endpoint)
 		s, d = s.next(op, result, endsRound, 0.5+rand.Float64())
 		if stay > 0 {
 			d.pause = min(d.pause, stay)
@@ -225,9 +230,9 @@ func (c *Client) repeat(ctx context.Context, op *Call, s retryState, start time.
 			op.restart(a, err)
 			continue
 		case d.step == stepSeal:
-			return a, op.finalError(endpoint.url, err, false, !c.sealRefused(ctx, op, op.scope))
+			return a, op.finalError(endpoint.URL, err, false, !c.sealRefused(ctx, op, op.scope))
 		case d.step == stepFail:
-			return last.answer, op.finalError(last.endpoint.url, last.err, false, s.inDoubt)
+			return last.answer, op.finalError(last.endpoint.URL, last.err, false, s.inDoubt)
 		case s.inDoubt && op.AtMostOnce || ctx.Err() != nil:
 		case !time.Now().Before(op.deadline):
 			if !s.inDoubt && beforeLate.err != nil {
@@ -243,18 +248,18 @@ func (c *Client) repeat(ctx context.Context, op *Call, s retryState, start time.
 		case !s.inDoubt:
 			result = s.explain(result)
 		}
-		return result.answer, op.finalError(result.endpoint.url, result.err, true, s.inDoubt)
+		return result.answer, op.finalError(result.endpoint.URL, result.err, true, s.inDoubt)
 	}
 }
 
 // pause is sleep between two rounds of op. While all targets are silent, a patient call waits for the backoff instead.
 func (c *Client) pause(ctx context.Context, op *Call, until time.Time, usual time.Duration) bool {
-	if op.traffic != patient || !c.backoff.allSilent() {
+	if op.traffic != traffic.Patient || !c.nodes.Backoff.AllSilent() {
 		return sleep(ctx, until, usual)
 	}
 	ctx, cancel := context.WithDeadline(ctx, until)
 	defer cancel()
-	c.backoff.wait(ctx, usual)
+	c.nodes.Backoff.Wait(ctx, usual)
 	return ctx.Err() == nil
 }
 
@@ -295,7 +300,7 @@ func earlier(t, limit time.Time) time.Time {
 // finalError returns what the caller gets after the last try, which went to endpoint and failed
 // with err.
 func (op *Call) finalError(endpoint string, err error, retry, mayHaveApplied bool) error {
-	_, unanswered := errors.AsType[*tryError](err)
+	_, unanswered := errors.AsType[*fault.Error](err)
 	switch {
 	case !retry && !unanswered && (!mayHaveApplied || coversEarlierTries(err, op.RequestID)):
 		return err // a refusal, or an error before sending

@@ -11,9 +11,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/fault"
+	"github.com/fencekv/fencekv/client/internal/nodes"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -89,7 +91,8 @@ type Config struct {
 type Client struct {
 	cfg        Config
 	http       *http.Client
-	endpoints  *endpoints
+	nodes      *nodes.Chooser
+	ways       *ways
 	dialer     *dialer // nil if the caller has set Config.Transport or Config.Dial
 	credential *credential
 	login      *login // nil if the client doesn't log in
@@ -99,17 +102,9 @@ type Client struct {
 	renewer  renewer
 	plain    *plainCalls
 	dials    dialTurns
-	putting  map[traffic]*putTurns // of registrations, and of reports
+	putting  map[traffic.Kind]*putTurns // of registrations, and of reports
 
-	// See traffic.
-	backoff *patientBackoff
-	ways    *ways
-
-	leaderProbe   soleTask // see connectInBackground
-	ownsTransport bool     // the caller has not set Config.Transport
-
-	census   atomic.Pointer[census] // nil before the first lock
-	counting chan struct{}          // holds a value while a call updates census
+	ownsTransport bool // the caller has not set Config.Transport
 
 	mu sync.Mutex // guards the fields below
 
@@ -137,7 +132,7 @@ func New(cfg Config) (*Client, error) {
 		cfg:        cfg,
 		credential: credential,
 		login:      login,
-		putting:    map[traffic]*putTurns{urgent: newPutTurns(), patient: newPutTurns()},
+		putting:    map[traffic.Kind]*putTurns{traffic.Urgent: newPutTurns(), traffic.Patient: newPutTurns()},
 		http: &http.Client{
 			Transport: cfg.Transport,
 			// A redirect would lose the credential or turn a write into a read. fencekv never sends
@@ -150,15 +145,14 @@ func New(cfg Config) (*Client, error) {
 		c.plain = newPlainCalls()
 	}
 	c.ownsTransport = ownsTransport
-	c.counting = make(chan struct{}, 1)
-	c.endpoints = newEndpoints(cfg.Endpoints, c.trustedURL)
-	c.backoff, c.ways = newPatientBackoff(c.endpoints), newWays(c)
+	c.nodes = nodes.New(nodes.Config{URLs: cfg.Endpoints, Trusts: c.trustedURL, IsConnected: c.isConnectedTo, Connect: c.connectToLeader})
+	c.ways = newWays(c)
 	if isDefault {
-		c.dialer = newDialer(c.endpoints)
+		c.dialer = newDialer(c.nodes, cfg.Endpoints)
 	}
 	for _, endpoint := range cfg.Endpoints {
 		if !isDefault || !hasName(endpoint) {
-			c.endpoints.setAddresses(endpoint, 1)
+			c.nodes.SetAddresses(endpoint, 1)
 		}
 	}
 	return c, nil
@@ -192,7 +186,7 @@ func (e plaintextError) Error() string {
 
 // Close closes idle connections. It does not interrupt calls, and leases are still renewed.
 func (c *Client) Close() {
-	c.leaderProbe.stop()
+	c.nodes.StopConnecting()
 	c.ways.close()
 	c.http.CloseIdleConnections()
 }
@@ -252,8 +246,8 @@ func (cfg *Config) normalize() error {
 }
 
 // nextEndpoint returns where to send a single try: the leader if it is known and listed.
-func (c *Client) nextEndpoint() target {
-	next, _ := c.endpoints.next(routing{prefer: listedLeader}, nil)
+func (c *Client) nextEndpoint() nodes.Target {
+	next, _ := c.nodes.Next(nodes.Routing{Prefer: nodes.ListedLeader}, nil)
 	return next
 }
 
@@ -311,6 +305,13 @@ func (c *Client) learnRevision(store string, revision uint64) {
 	}
 }
 
+// forgetRevision makes the next request ask for its base.
+func (c *Client) forgetRevision() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.seen.known = false
+}
+
 // latestStore returns the ID of the store that the client last got a revision from. A revision that
 // the caller passes counts as one of that store.
 func (c *Client) latestStore() string {
@@ -319,16 +320,13 @@ func (c *Client) latestStore() string {
 	return c.seen.store
 }
 
-// differentStores reports whether two store IDs are known and differ. Nodes of older releases name none.
-func differentStores(a, b string) bool { return a != b && a != "" && b != "" }
-
 // newRequestBase returns the Request-Base for op, a new request. It asks a node for the current
 // revision if the client has seen none lately.
 func (c *Client) newRequestBase(ctx context.Context, op *Call) (seenRevision, error) {
 	c.mu.Lock()
 	switch asking := c.asking; {
 	case c.seen.isFresh():
-	case op.traffic == patient: // others must not wait for its backoff
+	case op.traffic == traffic.Patient: // others must not wait for its backoff
 	case asking == nil:
 		c.asking = make(chan struct{})
 		defer func() {
@@ -339,7 +337,7 @@ func (c *Client) newRequestBase(ctx context.Context, op *Call) (seenRevision, er
 		}()
 	default: // a node refuses hundreds of these questions at once
 		c.mu.Unlock()
-		_ = await(ctx, asking, time.Now().Add(c.cfg.Timeout/3)) // without an answer, this call asks too
+		_ = fault.Await(ctx, asking, time.Now().Add(c.cfg.Timeout/3)) // without an answer, this call asks too
 		c.mu.Lock()
 	}
 	seen := c.seen
@@ -362,8 +360,8 @@ func (c *Client) newRequestBase(ctx context.Context, op *Call) (seenRevision, er
 
 // statusCall returns the question for the status that precedes op.
 func (c *Client) statusCall(op *Call) Call {
-	ask := Call{Method: http.MethodGet, Path: wire.RouteStatus, Wait: op.Wait, RetryDuringWait: op.RetryDuringWait, deadline: op.deadline}
-	if op.Path == wire.RouteBackup && len(c.endpoints.urls) == 1 { // a node that serves no clients still gives backups
+	ask := Call{Method: http.MethodGet, Path: wire.RouteStatus, Wait: op.Wait, RetryDuringWait: op.RetryDuringWait, deadline: op.deadline, stay: op.stay}
+	if op.Path == wire.RouteBackup && len(c.cfg.Endpoints) == 1 { // a node that serves no clients still gives backups
 		ask.Header = http.Header{wire.HeaderPrefer: {wire.PreferAnyStatus}}
 	}
 	return ask

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/nodes"
 	"github.com/fencekv/fencekv/internal/sys/lookup"
 )
 
@@ -29,26 +30,27 @@ type dialFunc = func(ctx context.Context, network, address string) (net.Conn, er
 //
 // Each new connection resolves the name, so a change in DNS needs no restart.
 type dialer struct {
-	endpoints *endpoints
-	resolver  *lookup.Resolver
+	nodes    *nodes.Chooser
+	urls     []string // the listed ones
+	resolver *lookup.Resolver
 
 	mu         sync.Mutex          // guards the fields below
 	addresses  map[string][]string // by URL
-	transports map[target]ownTransport
+	transports map[nodes.Target]ownTransport
 }
 
 // ownTransport is the transport of one target.
 type ownTransport struct{ base, own *http.Transport }
 
-func newDialer(e *endpoints) *dialer {
+func newDialer(chooser *nodes.Chooser, urls []string) *dialer {
 	return &dialer{
-		endpoints: e, resolver: lookup.New(net.DefaultResolver.LookupHost),
-		addresses: map[string][]string{}, transports: map[target]ownTransport{},
+		nodes: chooser, urls: urls, resolver: lookup.New(net.DefaultResolver.LookupHost),
+		addresses: map[string][]string{}, transports: map[nodes.Target]ownTransport{},
 	}
 }
 
 // transport returns a transport like base whose connections go to t. A nil dialer returns base.
-func (d *dialer) transport(base *http.Transport, t target) *http.Transport {
+func (d *dialer) transport(base *http.Transport, t nodes.Target) *http.Transport {
 	if d == nil {
 		return base
 	}
@@ -59,7 +61,7 @@ func (d *dialer) transport(base *http.Transport, t target) *http.Transport {
 		return old.own
 	}
 	own := base
-	if hasName(t.url) {
+	if hasName(t.URL) {
 		own = base.Clone()
 		own.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 			return d.dial(ctx, base.DialContext, t, network, address)
@@ -69,17 +71,17 @@ func (d *dialer) transport(base *http.Transport, t target) *http.Transport {
 	return own
 }
 
-func (d *dialer) dial(ctx context.Context, dial dialFunc, t target, network, address string) (net.Conn, error) {
+func (d *dialer) dial(ctx context.Context, dial dialFunc, t nodes.Target, network, address string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(address)
-	if err != nil || !strings.EqualFold(host, hostOf(t.url)) { // a proxy resolves the name
-		d.endpoints.setAddresses(t.url, 1)
+	if err != nil || !strings.EqualFold(host, hostOf(t.URL)) { // a proxy resolves the name
+		d.nodes.SetAddresses(t.URL, 1)
 		return dial(ctx, network, address)
 	}
-	hosts, err := d.resolve(ctx, t.url, host)
+	hosts, err := d.resolve(ctx, t.URL, host)
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}
-	first := t.address % len(hosts)
+	first := t.Address % len(hosts)
 	return lookup.DialFirst(ctx, dial, network, slices.Concat(hosts[first:], hosts[:first]), port)
 }
 
@@ -106,14 +108,14 @@ func (d *dialer) resolve(ctx context.Context, url, host string) ([]string, error
 		}
 	}
 	d.addresses[url] = hosts
-	d.endpoints.setAddresses(url, len(hosts))
+	d.nodes.SetAddresses(url, len(hosts))
 	return hosts, nil
 }
 
 // lookUpOthers begins the lookups of the other listed names, because that of slow takes long. Otherwise each try of a
 // call would begin another slow lookup, and none would see its answer.
 func (d *dialer) lookUpOthers(ctx context.Context, slow string) {
-	for _, url := range d.endpoints.urls {
+	for _, url := range d.urls {
 		if host := hostOf(url); hasName(url) && host != slow {
 			go func() { _, _ = d.resolver.Resolve(ctx, host, lookup.Never) }() // the resolver keeps a slow answer
 		}

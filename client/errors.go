@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/fencekv/fencekv/client/internal/nodes"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -75,7 +76,7 @@ type UnavailableError struct {
 }
 
 func (e *UnavailableError) Error() string {
-	if errors.Is(e.Err, errSplit) {
+	if errors.Is(e.Err, nodes.ErrSplit) {
 		return e.Err.Error()
 	}
 	return fmt.Sprintf("no response from %s: %v", e.Endpoint, e.Err)

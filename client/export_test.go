@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/nodes"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/sys/lookup"
 )
@@ -25,12 +27,10 @@ func (c *Client) StepWallClock(at time.Time, step time.Duration) {
 // Leader returns the endpoint of the leader that c has learned, or an empty string. It first lets c finish
 // trying that address.
 func (c *Client) Leader() string {
-	for c.leaderProbe.isRunning() {
+	for c.nodes.IsConnecting() {
 		<-time.After(time.Millisecond)
 	}
-	c.endpoints.mu.Lock()
-	defer c.endpoints.mu.Unlock()
-	return c.endpoints.leader.url
+	return c.nodes.Leader().URL
 }
 
 // Resolve makes c ask dns instead of DNS.
@@ -67,12 +67,12 @@ func (c *Client) UseNetwork(dial lookup.DialFunc, dns lookup.Func) {
 }
 
 // Traffic is the kind of a call.
-type Traffic = traffic
+type Traffic = traffic.Kind
 
-const Ordinary, Urgent, Patient, Prompt = ordinary, urgent, patient, prompt
+const Ordinary, Urgent, Patient, Prompt = traffic.Ordinary, traffic.Urgent, traffic.Patient, traffic.Prompt
 
 // Try makes one try of a read at the endpoint with that index.
 func (c *Client) Try(ctx context.Context, t Traffic, endpoint int) error {
-	_, err := c.try(ctx, &Call{Method: http.MethodGet, Path: wire.RouteKV, traffic: t}, target{url: c.cfg.Endpoints[endpoint]})
+	_, err := c.try(ctx, &Call{Method: http.MethodGet, Path: wire.RouteKV, traffic: t}, nodes.Target{URL: c.cfg.Endpoints[endpoint]})
 	return err
 }

@@ -8,6 +8,9 @@ import (
 	"iter"
 	"maps"
 	"time"
+
+	"github.com/fencekv/fencekv/client/internal/nodes"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 )
 
 // CutOffError means that Follow can't read the keys at the moment, so they may have changed.
@@ -156,11 +159,11 @@ const unnamedStore = "unnamed"
 // does not get in contact with the cluster, run reads all keys again. Only the leader can answer
 // that, so it shows whether there is contact.
 func (f *follower) run(ctx context.Context) error {
-	calls, cancel := withoutDeadline(withTraffic(ctx, patient))
+	calls, cancel := withoutDeadline(traffic.With(ctx, traffic.Patient))
 	defer cancel()
 	defer f.grace.stop()
 	pause := newBackoff(100*time.Millisecond, 5*time.Second)
-	for kind := prompt; ctx.Err() == nil; kind = patient {
+	for kind := traffic.Prompt; ctx.Err() == nil; kind = traffic.Patient {
 		var err error
 		if !f.watch.live {
 			err = f.read(calls, kind)
@@ -176,14 +179,14 @@ func (f *follower) run(ctx context.Context) error {
 		if f.watch.live || errors.Is(err, errContactLost) {
 			pause.Reset()
 		}
-		f.watch.client.backoff.wait(ctx, pause.NextBackOff())
+		f.watch.client.nodes.Backoff.Wait(ctx, pause.NextBackOff())
 	}
 	return ctx.Err()
 }
 
 // read reads all keys and shows them, or reports why it can't.
-func (f *follower) read(ctx context.Context, kind traffic) error {
-	t, err := f.watch.client.Tree(withTraffic(ctx, kind), f.watch.prefix)
+func (f *follower) read(ctx context.Context, kind traffic.Kind) error {
+	t, err := f.watch.client.Tree(traffic.With(ctx, kind), f.watch.prefix)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -196,7 +199,7 @@ func (f *follower) read(ctx context.Context, kind traffic) error {
 		old = ""
 	}
 	// The revision of a store never goes back, so that is a sign even without IDs.
-	if differentStores(old, t.StoreID) || t.Revision < f.watch.after {
+	if nodes.DifferentStores(old, t.StoreID) || t.Revision < f.watch.after {
 		if !f.yield(nil, &ReplacedError{Old: old, New: t.StoreID}) {
 			return errStopped
 		}

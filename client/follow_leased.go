@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/fencekv/fencekv/client/internal/nodes"
 )
 
 // KeepLeased is for a Follow of keys that expire, such as a list of live servers. A restore, a new
@@ -74,7 +76,7 @@ func (g *grace) afterRead(ctx context.Context, last, t *Tree) {
 		return k.Leased && !exists
 	}
 	switch {
-	case differentStores(last.StoreID, t.StoreID) || t.Revision < last.Revision:
+	case nodes.DifferentStores(last.StoreID, t.StoreID) || t.Revision < last.Revision:
 		g.returned, g.before, broke = time.Now(), 0, true
 	case broke || last.hasKey(gone) && g.restoredBetween(ctx, last, t):
 		g.returned, g.before, broke = time.Now(), last.Revision, true

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 
+	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -51,7 +52,7 @@ var (
 
 // Read returns the keys of read as your program may use them. It calls read again if they are outdated.
 func (g *Gate) Read(ctx context.Context, read func(context.Context) (*Tree, error)) (t *Tree, err error) {
-	ctx = withTraffic(ctx, prompt)
+	ctx = traffic.With(ctx, traffic.Prompt)
 	for range treeTries {
 		if t, err = read(ctx); err == nil {
 			t, err = g.ask(ctx, t, nil)
@@ -112,7 +113,7 @@ func (g *Gate) Follow(ctx context.Context, follow func(context.Context) iter.Seq
 	return func(yield func(*Tree, error) bool) {
 		p := &passage{gate: g, yield: yield, pause: newBackoff(100*time.Millisecond, 5*time.Second)}
 		defer p.background.Wait()
-		ctx, cancel := context.WithCancel(withTraffic(ctx, patient))
+		ctx, cancel := context.WithCancel(traffic.With(ctx, traffic.Patient))
 		defer cancel()
 		followed, handled := make(chan treeOrError), make(chan struct{})
 		stopped := make(chan struct{})

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/fencekv/fencekv/client/internal/fault"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -31,7 +32,7 @@ func skipHeartbeats(r *http.Response) (*http.Response, error) {
 	}
 	final, err := http.ReadResponse(body, nil)
 	if err != nil {
-		return nil, &tryError{err: fmt.Errorf("read response: %w", err), sent: true}
+		return nil, &fault.Error{Err: fmt.Errorf("read response: %w", err), Sent: true}
 	}
 	return final, nil
 }

@@ -5,6 +5,10 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/fencekv/fencekv/client/internal/fault"
+	"github.com/fencekv/fencekv/client/internal/nodes"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 )
 
 // This file has the rule for a renewal that gets no prompt response. Its node may be frozen, or forward to
@@ -19,16 +23,16 @@ import (
 // holds every client to this.
 
 func (l *Lease) hedgeAfter() time.Duration {
-	if l.traffic == patient {
+	if l.traffic == traffic.Patient {
 		return reportHedgeAfter
 	}
 	return min(max(l.ttl/20, 100*time.Millisecond), time.Second)
 }
 
 // repeatAfter returns when node gets its next copy, if the renewal has had so many tries.
-func (l *Lease) repeatAfter(node target, tries int) time.Duration {
-	if l.traffic == patient { // when all others have had a copy
-		return reportHedgeAfter * time.Duration(len(l.client.endpoints.all()))
+func (l *Lease) repeatAfter(node nodes.Target, tries int) time.Duration {
+	if l.traffic == traffic.Patient { // when all others have had a copy
+		return reportHedgeAfter * time.Duration(len(l.client.nodes.All()))
 	}
 	usual := max(l.ttl/6, 250*time.Millisecond)
 	if tries <= quickCopies && l.client.ways.at(node).shared.losses.isLossy() {
@@ -39,7 +43,7 @@ func (l *Lease) repeatAfter(node target, tries int) time.Duration {
 
 // renewalCopy is one try of a hedged renewal.
 type renewalCopy struct {
-	node target
+	node nodes.Target
 	sent time.Time
 }
 
@@ -48,7 +52,7 @@ type renewalCopy struct {
 //
 // conn is the link of first, or nil. While that answers earlier renewals, its node is only busy, and copies would
 // add to the load.
-func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent time.Time, first func() error) error {
+func (l *Lease) hedge(ctx context.Context, node nodes.Target, conn *linkConn, sent time.Time, first func() error) error {
 	type ending struct {
 		*renewalCopy
 		err error
@@ -57,8 +61,8 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 	defer close(over)
 	var open []*renewalCopy // the oldest is first
 	tries := 0
-	due := map[target]time.Time{} // when the nodes that have had a copy get the next one
-	start := func(node target, sent time.Time, try func() error) {
+	due := map[nodes.Target]time.Time{} // when the nodes that have had a copy get the next one
+	start := func(node nodes.Target, sent time.Time, try func() error) {
 		own := &renewalCopy{node, sent}
 		open = append(open, own)
 		tries++
@@ -76,9 +80,9 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 	excused := false // a pause of this process has delayed the copies once
 	for {
 		tried := slices.Collect(maps.Keys(due))
-		next := slices.MinFunc(tried, func(a, b target) int { return due[a].Compare(due[b]) })
+		next := slices.MinFunc(tried, func(a, b nodes.Target) int { return due[a].Compare(due[b]) })
 		at := due[next]
-		if fresh, _ := l.client.nextTarget(l.copyRouting(), tried); due[fresh].IsZero() && !at.Before(widenAt) {
+		if fresh, _ := l.client.nodes.Next(l.copyRouting(), tried); due[fresh].IsZero() && !at.Before(widenAt) {
 			next, at = fresh, widenAt
 		}
 		if at.Before(busyUntil) {
@@ -89,10 +93,10 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 			return ctx.Err()
 		case e := <-ended:
 			if e.err == nil && e.node != node {
-				l.moveOn(node, e.node)
+				l.client.nodes.MoveOn(l.traffic, node, e.node)
 			}
 			index := slices.Index(open, e.renewalCopy)
-			if e.err == nil && l.traffic == urgent {
+			if e.err == nil && l.traffic == traffic.Urgent {
 				overtook := slices.ContainsFunc(open[:index], func(c *renewalCopy) bool { return c.node == e.node })
 				l.client.ways.at(e.node).shared.losses.noteResponse(e.sent, overtook)
 			}
@@ -108,7 +112,7 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 			due[e.node] = again
 		case <-time.After(time.Until(at)):
 			now := time.Now()
-			if !excused && overslept(at) { // the response may be waiting to be read
+			if !excused && fault.Overslept(at) { // the response may be waiting to be read
 				excused, busyUntil = true, now.Add(l.hedgeAfter())
 				continue
 			}
@@ -129,18 +133,9 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 	}
 }
 
-// moveOn makes the later calls of the lease's traffic go to fast, if they would go to slow.
-func (l *Lease) moveOn(slow, fast target) {
-	if l.traffic == patient {
-		l.client.endpoints.replaceCurrent(slow, fast)
-	} else {
-		l.client.endpoints.overtake(slow, fast)
-	}
-}
-
 // wayTo returns the way whose link takes the renewals to endpoint.
-func (l *Lease) wayTo(endpoint target) *way {
-	if l.traffic == patient {
+func (l *Lease) wayTo(endpoint nodes.Target) *way {
+	if l.traffic == traffic.Patient {
 		return l.client.ways.at(endpoint).shared
 	}
 	return l.client.renewalWay(endpoint, l.client.AuthToken())

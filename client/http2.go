@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/nodes"
 	"github.com/fencekv/fencekv/internal/sys/coalesce"
 )
 
@@ -26,7 +27,7 @@ type dialTurns struct {
 
 // begin waits for a turn, or until ctx ends. Call end when the call has its connection or has failed. It may
 // be called again.
-func (d *dialTurns) begin(ctx context.Context, endpoint target) (end func()) {
+func (d *dialTurns) begin(ctx context.Context, endpoint nodes.Target) (end func()) {
 	if found, ok := d.to.Load(endpoint); ok {
 		turns := found.(chan struct{})
 		select {
@@ -44,7 +45,7 @@ func (d *dialTurns) begin(ctx context.Context, endpoint target) (end func()) {
 }
 
 // noteProtocol notes which version of HTTP a target speaks.
-func (d *dialTurns) noteProtocol(endpoint target, http2 bool) {
+func (d *dialTurns) noteProtocol(endpoint nodes.Target, http2 bool) {
 	switch _, known := d.to.Load(endpoint); {
 	case http2 && !known:
 		d.to.LoadOrStore(endpoint, make(chan struct{}, maxDials))

@@ -51,7 +51,7 @@ func (p *httpPool) transportLike(shared http.RoundTripper) http.RoundTripper {
 	}
 	own := base.Clone()
 	own.IdleConnTimeout = cmp.Or(own.IdleConnTimeout, idleTimeout) // a watch can outlast its pool
-	if tls := own.TLSClientConfig; tls != nil && slices.Contains(tls.NextProtos, "h2") {
+	if secure := own.TLSClientConfig; secure != nil && slices.Contains(secure.NextProtos, "h2") {
 		own.ForceAttemptHTTP2 = true // or the copy may offer HTTP/2 without speaking it
 	}
 	p.transport = ownTransport{base, own}

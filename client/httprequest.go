@@ -9,13 +9,16 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"time"
+
+	"github.com/fencekv/fencekv/client/internal/fault"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 )
 
 // httpRequest is one try over plain HTTP. It tells its way what happens to it.
 type httpRequest struct {
 	way       *way
 	pool      *httpPool
-	traffic   traffic
+	traffic   traffic.Kind
 	began     time.Time
 	paid      *payment
 	responses uint64 // of the pool, when it began
@@ -39,7 +42,7 @@ func (r *httpRequest) send(sender http.Client, request *http.Request) (response 
 	caller := request.Context()
 	sender.Transport = r.pool.transportLike(sender.Transport)
 	request = request.WithContext(httptrace.WithClientTrace(context.WithValue(caller, poolKey{}, r.pool), r.trace()))
-	if r.traffic == urgent {
+	if r.traffic == traffic.Urgent {
 		return r.sendUrgent(&sender, request)
 	}
 	response, err = sender.Do(request)
@@ -74,7 +77,7 @@ func (r *httpRequest) sendUrgent(sender *http.Client, request *http.Request) (re
 	}
 	go func() {
 		defer cancel()
-		defer time.AfterFunc(maxLinger, cancel).Stop()
+		defer time.AfterFunc(traffic.MaxLinger, cancel).Stop()
 		finish()
 	}()
 	return nil, true, caller.Err()
@@ -98,7 +101,7 @@ func (r *httpRequest) end(response *http.Response, timedOut bool) (sent bool) {
 	defer w.all.mu.Unlock()
 	delete(r.pool.lingering, r)
 	delete(w.urgent.paid, r)
-	if r.traffic == urgent && r.phase == requestSent {
+	if r.traffic == traffic.Urgent && r.phase == requestSent {
 		w.urgent.end(isFromNode(response))
 	}
 	if response != nil {
@@ -127,7 +130,7 @@ func (r *httpRequest) trace() *httptrace.ClientTrace {
 			mu.Lock()
 			defer mu.Unlock()
 			r.phase = max(r.phase, requestHandshaking)
-			if r.traffic == urgent {
+			if r.traffic == traffic.Urgent {
 				open.begin()
 			}
 		},
@@ -137,7 +140,7 @@ func (r *httpRequest) trace() *httptrace.ClientTrace {
 			if err == nil && r.phase == requestEnded {
 				r.pool.hasSpare = true
 			}
-			if r.traffic == urgent {
+			if r.traffic == traffic.Urgent {
 				open.end(false)
 			}
 		},
@@ -145,7 +148,7 @@ func (r *httpRequest) trace() *httptrace.ClientTrace {
 			multiplexed := speaksHTTP2(got.Conn)
 			mu.Lock()
 			defer mu.Unlock()
-			if r.traffic == urgent && r.phase < requestSent {
+			if r.traffic == traffic.Urgent && r.phase < requestSent {
 				open.begin()
 			}
 			r.phase = max(r.phase, requestSent)
@@ -156,11 +159,11 @@ func (r *httpRequest) trace() *httptrace.ClientTrace {
 
 // hasTimedOut reports whether ctx has ended for lack of a response, and not during a pause of this process.
 func hasTimedOut(ctx context.Context) bool {
-	err := blamePause(ctx, ctx.Err())
-	if err == nil || errors.Is(err, errPaused) {
+	err := fault.BlamePause(ctx, ctx.Err())
+	if err == nil || errors.Is(err, fault.ErrPaused) {
 		return false
 	}
-	return errors.Is(err, context.DeadlineExceeded) || errors.Is(context.Cause(ctx), errSilent)
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(context.Cause(ctx), fault.ErrSilent)
 }
 
 type responseOrError struct {

@@ -9,6 +9,9 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 
+	"github.com/fencekv/fencekv/client/internal/fault"
+	"github.com/fencekv/fencekv/client/internal/nodes"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
@@ -32,7 +35,7 @@ type Lease struct {
 	ttl       time.Duration
 	grace     time.Duration
 	horizon   time.Duration // limits remaining, unless it is 0; see pace
-	traffic   traffic       // urgent, or patient for a report
+	traffic   traffic.Kind  // urgent, or patient for a report
 	isSlot    bool
 	releaseID string // request ID of the release, the same for every call of Release
 
@@ -52,7 +55,7 @@ type Lease struct {
 // newLease returns the lease for an acquire that was sent at sent and answered with granted.
 func newLease(ctx context.Context, c *Client, granted *Granted, sent time.Time, o LockOptions) *Lease {
 	l := &Lease{
-		client: c, granted: *granted, ttl: o.TTL, grace: o.Grace, traffic: urgent, isSlot: o.Slots > 0, releaseID: newBriefID(),
+		client: c, granted: *granted, ttl: o.TTL, grace: o.Grace, traffic: traffic.Urgent, isSlot: o.Slots > 0, releaseID: newBriefID(),
 		lastSent: sent, remaining: time.Duration(granted.RemainingMs) * time.Millisecond,
 	}
 	l.ctx, l.cancel = context.WithCancelCause(ctx)
@@ -180,7 +183,7 @@ func (l *Lease) newBackoff() *backoff.ExponentialBackOff {
 // nextPause returns the pause after a renewal that has failed with err. It doesn't grow while the budget holds
 // renewals back, because the node may respond at any moment.
 func nextPause(pause *backoff.ExponentialBackOff, err error) time.Duration {
-	if errors.Is(err, errSlow) {
+	if errors.Is(err, fault.ErrSlow) {
 		pause.Reset()
 	}
 	return pause.NextBackOff()
@@ -191,13 +194,13 @@ func nextPause(pause *backoff.ExponentialBackOff, err error) time.Duration {
 // The lease is over only if leaseEnded is true for the error. After any other error, for example a
 // lost answer, the renewal may have succeeded or not.
 func (l *Lease) renew(ctx context.Context) error {
-	node, _ := l.client.nextTarget(l.routing(), nil)
+	node, _ := l.client.nodes.Next(l.routing(), nil)
 	return l.hedge(ctx, node, nil, time.Now(), func() error { return l.renewAtNode(ctx, node) })
 }
 
 // renewAtNode makes one try. Each has a new request ID, because the answer to a repeated request
 // would name the old end of the lease.
-func (l *Lease) renewAtNode(ctx context.Context, node target) error {
+func (l *Lease) renewAtNode(ctx context.Context, node nodes.Target) error {
 	op := newCompact(&link.Call{Op: link.Renew, Key: l.granted.Resource, LeaseID: l.granted.LeaseID})
 	op.WithRequestID, op.RequestID, op.traffic, op.hedged = true, NewRequestID(), l.nextTraffic(), true
 	a, err := l.client.try(ctx, &op, node)
@@ -205,16 +208,16 @@ func (l *Lease) renewAtNode(ctx context.Context, node target) error {
 }
 
 // noteRenewal notes how a renewal that was sent to node has ended, and recycles a.
-func (l *Lease) noteRenewal(node target, a *Answer, err error) error {
+func (l *Lease) noteRenewal(node nodes.Target, a *Answer, err error) error {
 	defer a.recycle()
 	var remainingMs int64
 	if err == nil {
 		remainingMs, err = decodeRemainingMs(a)
 	}
-	ownFault := errors.Is(err, errPaused) || l.ctx.Err() != nil // a report's new lease cancels the old one's renewal
+	ownFault := errors.Is(err, fault.ErrPaused) || l.ctx.Err() != nil // a report's new lease cancels the old one's renewal
 	waits := isBusy(err) && l.stayAt(node) > 0
 	if err != nil && !leaseEnded(err) && !ownFault && !waits {
-		l.client.endpoints.switchFrom(node, err)
+		l.client.nodes.SwitchFrom(node, err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/fault"
+	"github.com/fencekv/fencekv/client/internal/nodes"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
 
@@ -48,7 +50,7 @@ var errNotCompact = errors.New("the call has no compact form")
 // sendCompact sends op in its compact form, and waits for the beginning of the answer.
 func (call *linkCall) sendCompact(ctx context.Context, op *Call) error {
 	compact := op.compact
-	if compact == nil || len(compact.Value) > link.MaxValue || differentStores(op.store, call.conn.store) {
+	if compact == nil || len(compact.Value) > link.MaxValue || nodes.DifferentStores(op.store, call.conn.store) {
 		return errNotCompact
 	}
 	if compact.RequestID = op.RequestID; op.RequestBase != nil {
@@ -123,7 +125,7 @@ func (call *linkCall) wait(ctx context.Context, flush bool) error {
 	select {
 	case <-call.done:
 	case <-ctx.Done():
-		call.abandon(blamePause(ctx, ctx.Err()))
+		call.abandon(fault.BlamePause(ctx, ctx.Err()))
 		<-call.done
 	}
 	return call.err
@@ -151,7 +153,7 @@ func (call *linkCall) finish(err error) {
 	call.over = true
 	call.conn.wanted--
 	if !call.woken {
-		call.wake(&tryError{err: err, sent: true})
+		call.wake(&fault.Error{Err: err, Sent: true})
 	}
 	if call.stream != nil {
 		call.stream.End(err)

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/fault"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
 
@@ -171,7 +172,7 @@ func (c *linkConn) awaitPlace(ctx context.Context, call *linkCall) error {
 		switch {
 		case c.retired.Load():
 			lane.wakeOne()
-			return &tryError{err: errRetired}
+			return &fault.Error{Err: errRetired}
 		case lane.fits(call):
 			if waited {
 				lane.wakeOne()
@@ -181,10 +182,10 @@ func (c *linkConn) awaitPlace(ctx context.Context, call *linkCall) error {
 			return errUseHTTP
 		}
 		c.mu.Unlock()
-		err := await(ctx, lane.freed, call.deadline)
+		err := fault.Await(ctx, lane.freed, call.deadline)
 		c.mu.Lock()
 		if err != nil {
-			return &tryError{err: err}
+			return &fault.Error{Err: err}
 		}
 	}
 }
@@ -266,7 +267,7 @@ func (c *linkConn) expireCalls() {
 			call.deadline = call.lastDeadline
 		}
 		if !call.deadline.After(now) {
-			c.abandon(call, timeoutAt(call.deadline))
+			c.abandon(call, fault.TimeoutAt(call.deadline))
 		} else if !call.over {
 			c.expireBy(call.deadline)
 		}
@@ -278,14 +279,14 @@ func (c *linkConn) expireCalls() {
 func (c *linkConn) checkSilence() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.unanswered > 0 && !overslept(c.pingerDue) { // otherwise the response may be waiting to be read
+	if c.unanswered > 0 && !fault.Overslept(c.pingerDue) { // otherwise the response may be waiting to be read
 		c.quiet++
 	}
 	if len(c.calls) == 0 {
 		c.idle++
 	}
 	if c.calls == nil || c.quiet >= c.maxQuiet || c.idle >= int(idleTimeout/pingInterval) {
-		c.close(errSilent)
+		c.close(fault.ErrSilent)
 		return
 	}
 	if c.quiet == 2 { // the first interval may have been short
@@ -349,7 +350,7 @@ func (c *linkConn) receive(f link.Frame) error {
 func (c *linkConn) beginAnswer(call *linkCall, f link.Frame) error {
 	switch {
 	case f.Kind == link.KindReject:
-		call.wake(&tryError{err: errRetired})
+		call.wake(&fault.Error{Err: errRetired})
 		c.end(call, errRetired)
 	case f.Kind == link.KindResult && call.over: // too late; call.done has had its one value
 		c.end(call, io.EOF)
@@ -403,7 +404,7 @@ func (c *linkConn) abandon(call *linkCall, err error) {
 	if call.over {
 		return
 	}
-	timedOut := errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, errPaused)
+	timedOut := errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, fault.ErrPaused)
 	if timedOut && call.received == c.received && time.Since(call.answer.Sent) >= minSilence {
 		c.lostCall.Store(true)
 	}

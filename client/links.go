@@ -25,7 +25,7 @@ func (c *Client) sendOverLink(ctx context.Context, w *way, op *Call, token strin
 	for again := true; ; again = false {
 		conn, err := w.connect(ctx, token, op.traffic, c.contactDeadline(ctx, op, sent, deadline))
 		if err == nil && op.Endpoint == "" {
-			if err = c.endpoints.checkStore(endpoint, conn.store); err != nil {
+			if err = c.nodes.CheckStore(endpoint, conn.store); err != nil {
 				conn.retire()
 			}
 		}
@@ -37,12 +37,12 @@ func (c *Client) sendOverLink(ctx context.Context, w *way, op *Call, token strin
 		}
 		call := conn.spare.Get().(*linkCall)
 		*call = linkCall{conn: conn, done: call.done, deadline: deadline, answer: Answer{Sent: sent, endpoint: endpoint}}
-		if op.traffic.follows() && op.Wait == 0 {
+		if op.traffic.Follows() && op.Wait == 0 {
 			call.lastDeadline = earlier(sent.Add(DefaultTimeout), op.deadline)
 		}
 		if err = call.sendCompact(ctx, op); errors.Is(err, errNotCompact) {
 			var request *http.Request
-			if request, err = c.request(ctx, op, endpoint.url, ""); err == nil {
+			if request, err = c.request(ctx, op, endpoint.URL, ""); err == nil {
 				err = call.sendRequest(request, op)
 			}
 		}
@@ -55,16 +55,4 @@ func (c *Client) sendOverLink(ctx context.Context, w *way, op *Call, token strin
 // fitsLink reports whether a link can carry op.
 func (op *Call) fitsLink() bool {
 	return op.compact != nil || link.Carries(op.Path) && op.Method != http.MethodHead && op.Header.Get("Authorization") == ""
-}
-
-// await waits for ready. It uses a timer, so it is only for the rare call that can't be sent at once.
-func await(ctx context.Context, ready <-chan struct{}, deadline time.Time) error {
-	select {
-	case <-ready:
-		return nil
-	case <-ctx.Done():
-		return blamePause(ctx, ctx.Err())
-	case <-time.After(time.Until(deadline)):
-		return timeoutAt(deadline)
-	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client/internal/bind"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -157,7 +158,7 @@ func (l *LiveConfig[T]) start(ctx context.Context) error {
 		l.warn(err)
 	}
 	for {
-		answer, err := l.source.read(withTraffic(ctx, prompt))
+		answer, err := l.source.read(traffic.With(ctx, traffic.Prompt))
 		switch {
 		case errors.Is(ctx.Err(), context.Canceled):
 			return ctx.Err()
@@ -199,7 +200,7 @@ func (l *LiveConfig[T]) useCache() bool {
 }
 
 func (l *LiveConfig[T]) run() {
-	for ctx := withTraffic(l.open, patient); ; {
+	for ctx := traffic.With(l.open, traffic.Patient); ; {
 		answer, err := l.source.next(ctx, l.retries.wait())
 		switch {
 		case l.open.Err() != nil:

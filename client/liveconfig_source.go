@@ -13,6 +13,7 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 
+	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -59,7 +60,7 @@ func (s *configSource) next(ctx context.Context, wait time.Duration) (*configAns
 			return answer, nil
 		}
 	}
-	s.client.backoff.wait(ctx, s.pause.NextBackOff())
+	s.client.nodes.Backoff.Wait(ctx, s.pause.NextBackOff())
 	if err := ctx.Err(); err != nil { // a call that fails would send the farewell to another node
 		return nil, err
 	}
@@ -69,13 +70,13 @@ func (s *configSource) next(ctx context.Context, wait time.Duration) (*configAns
 // poll makes one try, because a second one would begin the whole wait again.
 func (s *configSource) poll(ctx context.Context, wait time.Duration) (*configAnswer, error) {
 	op := s.newCall()
-	op.Wait, op.traffic = wait, patient
+	op.Wait, op.traffic = wait, traffic.Patient
 	op.unhurried = true // the renewals of the report notice a frozen node
 	op.Query.Set("wait", op.Wait.String())
-	node, _ := s.client.endpoints.next(op.routing(), nil)
+	node, _ := s.client.nodes.Next(op.routing(), nil)
 	a, err := s.client.try(ctx, &op, node)
 	if err != nil && ctx.Err() == nil && !isRefusal(err) {
-		s.client.endpoints.switchFrom(node, err)
+		s.client.nodes.SwitchFrom(node, err)
 	}
 	return s.interpret(a, err)
 }

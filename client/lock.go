@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
@@ -123,8 +124,8 @@ func (c *Client) Lock(ctx context.Context, resource string, o LockOptions) (*Lea
 	if err := o.normalize(); err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}
-	if trafficOf(ctx) != ordinary { // the context comes from a Gate
-		ctx = withTraffic(ctx, ordinary)
+	if traffic.Of(ctx) != traffic.Ordinary { // the context comes from a Gate
+		ctx = traffic.With(ctx, traffic.Ordinary)
 	}
 	end, pause := time.Now().Add(o.Wait), newBackoff(100*time.Millisecond, 2*time.Second)
 	request := wire.Acquire{

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/fault"
+	"github.com/fencekv/fencekv/client/internal/nodes"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -19,9 +21,6 @@ const (
 	tokenReuse    = 2 * time.Second        // for so long, the tries of a login share a result of Config.LoginToken
 	largeToken    = 8000                   // bytes, from which common limits for headers refuse a token
 )
-
-// errLoginToken marks a failure to get a token, which says nothing about a node.
-var errLoginToken = errors.New("read the login token")
 
 // login gets credentials for the tokens of a file or a function. Its state is that of the last success.
 type login struct {
@@ -156,7 +155,7 @@ func (c *Client) renewLogin(s *loginState) {
 
 // tokenFor returns the credential for a try of op at endpoint, and logs in there if it has to. A
 // failure is that of the try, and op was not sent.
-func (c *Client) tokenFor(ctx context.Context, op *Call, endpoint target) (string, *Answer, error) {
+func (c *Client) tokenFor(ctx context.Context, op *Call, endpoint nodes.Target) (string, *Answer, error) {
 	switch {
 	case op.loginToken != "":
 		return op.loginToken, nil, nil
@@ -170,9 +169,9 @@ func (c *Client) tokenFor(ctx context.Context, op *Call, endpoint target) (strin
 	case c.login.turn <- struct{}{}:
 		defer func() { <-c.login.turn }()
 	case <-ctx.Done():
-		return "", nil, &tryError{err: ctx.Err()}
+		return "", nil, &fault.Error{Err: ctx.Err()}
 	case <-time.After(time.Until(earlier(time.Now().Add(c.cfg.tryTimeout()), op.deadline))):
-		return "", nil, &tryError{err: fmt.Errorf("log in: %w", context.DeadlineExceeded)}
+		return "", nil, &fault.Error{Err: fmt.Errorf("log in: %w", context.DeadlineExceeded)}
 	}
 	if secret, valid := c.loginSecret(); valid {
 		return secret, nil, nil
@@ -182,11 +181,11 @@ func (c *Client) tokenFor(ctx context.Context, op *Call, endpoint target) (strin
 }
 
 // tryLogin logs in once, on behalf of op. The caller must have the turn.
-func (c *Client) tryLogin(ctx context.Context, op *Call, endpoint target) (*Answer, error) {
+func (c *Client) tryLogin(ctx context.Context, op *Call, endpoint nodes.Target) (*Answer, error) {
 	deadline := earlier(time.Now().Add(c.cfg.Timeout), op.deadline)
 	token, err := c.login.token(ctx, deadline)
 	if err != nil {
-		return nil, &tryError{err: fmt.Errorf("%w: %w", errLoginToken, err), final: !c.login.hasWorked() && time.Now().Before(deadline)}
+		return nil, &fault.Error{Err: fmt.Errorf("%w: %w", fault.ErrLoginToken, err), Final: !c.login.hasWorked() && time.Now().Before(deadline)}
 	}
 	call := &Call{Method: http.MethodPost, Path: wire.RouteLogin, Endpoint: op.Endpoint, hasSpare: op.hasSpare, deadline: op.deadline, loginToken: token}
 	if c.cfg.LoginTTL != 0 {
@@ -196,15 +195,15 @@ func (c *Client) tryLogin(ctx context.Context, op *Call, endpoint target) (*Answ
 	if err == nil || CodeOf(err) == wire.CodeUnauthenticated {
 		c.login.fetched = ""
 	}
-	if t, ok := errors.AsType[*tryError](err); ok && len(token) > largeToken && (t.sent || t.final) {
-		t.err = fmt.Errorf("%w (the login token has %d bytes, which proxies and older nodes may refuse)", t.err, len(token))
+	if t, ok := errors.AsType[*fault.Error](err); ok && len(token) > largeToken && (t.Sent || t.Final) {
+		t.Err = fmt.Errorf("%w (the login token has %d bytes, which proxies and older nodes may refuse)", t.Err, len(token))
 	}
 	if err != nil {
 		return loginFailure(a, err)
 	}
 	in, err := decodeAnswer[wire.LoggedIn](a)
 	if err != nil || in.Secret == "" || checkCredential(in.Secret) != nil {
-		return nil, &tryError{err: errors.New("log in: the response has no secret")}
+		return nil, &fault.Error{Err: errors.New("log in: the response has no secret")}
 	}
 	lasts := time.Duration(in.RemainingMs) * time.Millisecond
 	c.login.state.Store(&loginState{secret: in.Secret, sent: a.Sent, lasts: lasts, renewAfter: max(lasts/2, minLoginPause)})
@@ -214,8 +213,8 @@ func (c *Client) tryLogin(ctx context.Context, op *Call, endpoint target) (*Answ
 // loginFailure returns a failed login as the failure of a call that was not sent. It removes whatever
 // would put the outcome of that call in doubt, such as the headers of a proxy.
 func loginFailure(a *Answer, err error) (*Answer, error) {
-	if t, ok := errors.AsType[*tryError](err); ok {
-		return nil, &tryError{err: t.err, final: t.final}
+	if t, ok := errors.AsType[*fault.Error](err); ok {
+		return nil, &fault.Error{Err: t.Err, Final: t.Final}
 	}
 	p, ok := errors.AsType[*Problem](err)
 	if !ok || a == nil {

@@ -43,7 +43,7 @@ func (p *plainCalls) limits(op *Call) bool {
 }
 
 // begin waits for a turn, which lasts for all tries of a call. Callers get theirs in order.
-func (p *plainCalls) begin(ctx context.Context, deadline time.Time, askLimit func(context.Context, time.Time) int) error {
+func (p *plainCalls) begin(ctx context.Context, deadline time.Time, askLimit func() int) error {
 	select {
 	case p.turns <- struct{}{}:
 		return nil // without a timer
@@ -51,7 +51,7 @@ func (p *plainCalls) begin(ctx context.Context, deadline time.Time, askLimit fun
 	}
 	select {
 	case p.turns <- struct{}{}:
-		p.widen(func() int { return askLimit(ctx, deadline) }) // the question needs a turn, too
+		p.widen(askLimit) // the question needs a turn, too
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -100,10 +100,10 @@ func (p *plainCalls) allow(calls int) {
 }
 
 // allowedCalls asks a node how many requests the client's principal may have at once. It returns 0 for the
-// default, or if it gets no answer in a quarter of the time until deadline.
-func (c *Client) allowedCalls(ctx context.Context, deadline time.Time) int {
+// default, or if it gets no answer in a quarter of the time that op has left.
+func (c *Client) allowedCalls(ctx context.Context, op *Call) int {
 	me, err := send[wire.Caller](ctx, c, Call{
-		Method: http.MethodGet, Path: wire.RouteWhoami, deadline: time.Now().Add(time.Until(deadline) / 4),
+		Method: http.MethodGet, Path: wire.RouteWhoami, deadline: time.Now().Add(time.Until(op.deadline) / 4), stay: op.stay,
 	})
 	switch {
 	case err != nil:

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/nodes"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -64,7 +66,7 @@ type Registration struct {
 
 // pace says how soon a registration makes up for a lost key.
 type pace struct {
-	traffic traffic // urgent or patient
+	traffic traffic.Kind // urgent or patient
 	// horizon is the longest time for which it trusts a renewal. It renews after a third of that, and
 	// puts the key again at the end.
 	horizon time.Duration
@@ -81,12 +83,12 @@ const maxRefusedPause = 18 * time.Second
 
 var (
 	registrationPace = pace{
-		traffic: urgent, horizon: 4500 * time.Millisecond, minPut: time.Second, maxFault: 300 * time.Millisecond,
+		traffic: traffic.Urgent, horizon: 4500 * time.Millisecond, minPut: time.Second, maxFault: 300 * time.Millisecond,
 		minRefused: 2 * time.Second,
 	}
 	// No request depends on a report, and many programs have no right to one. So it takes its time.
 	reportPace = pace{
-		traffic: patient, horizon: DefaultTTL, minPut: DefaultTimeout, maxFault: maxPatientPause,
+		traffic: traffic.Patient, horizon: DefaultTTL, minPut: DefaultTimeout, maxFault: nodes.MaxPatientPause,
 		minRefused: maxRefusedPause,
 	}
 )
@@ -145,7 +147,7 @@ func (r *Registration) update(value []byte, isPrompt bool) {
 			return
 		}
 		r.value, r.prompt = new(append([]byte{}, value...)), r.prompt || isPrompt
-		if isPrompt && r.isCutOffLocked() && !r.client.backoff.allSilent() { // it is from before the backoff
+		if isPrompt && r.isCutOffLocked() && !r.client.nodes.Backoff.AllSilent() { // it is from before the backoff
 			r.err = nil
 		}
 	})
@@ -175,8 +177,8 @@ func (r *Registration) Close() error {
 // remove ends the registration and its key. It first calls farewell, if that is set and the key may exist.
 func (r *Registration) remove(ctx context.Context, farewell func(ctx context.Context, token uint64)) error {
 	r.edit(func() { r.close(errClosed) })
-	if r.pace.traffic == patient {
-		ctx = withTraffic(ctx, prompt)
+	if r.pace.traffic == traffic.Patient {
+		ctx = traffic.With(ctx, traffic.Prompt)
 	}
 	var lease *Lease
 	var doubt *doubtfulPut
@@ -274,7 +276,7 @@ func (r *Registration) await(ctx context.Context, done func() bool) error {
 // The callers of the methods below hold r.mu.
 
 func (r *Registration) isCutOffLocked() bool {
-	return r.err != nil && !isRefusal(r.err) || r.putting && time.Since(r.putAt) >= closePatience && r.client.backoff.allSilent()
+	return r.err != nil && !isRefusal(r.err) || r.putting && time.Since(r.putAt) >= closePatience && r.client.nodes.Backoff.AllSilent()
 }
 
 func (r *Registration) isListed() bool {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 
+	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -34,8 +35,8 @@ func (r *Registration) run() {
 
 // beginPause returns a context that ends when the next put is due.
 func (r *Registration) beginPause(usual time.Duration) (context.Context, context.CancelFunc) {
-	if r.pace.traffic == patient && r.isCutOff() {
-		return r.client.backoff.beginPause(r.open, usual)
+	if r.pace.traffic == traffic.Patient && r.isCutOff() {
+		return r.client.nodes.Backoff.BeginPause(r.open, usual)
 	}
 	return context.WithTimeout(r.open, usual)
 }
@@ -57,7 +58,7 @@ func (r *Registration) putNewest(patience time.Duration) (value *[]byte, err err
 			r.putAt = time.Now()
 		}
 		if r.prompt {
-			kind, r.prompt = prompt, false
+			kind, r.prompt = traffic.Prompt, false
 		}
 	})
 	if err != nil {
@@ -87,16 +88,16 @@ func (r *Registration) putNewest(patience time.Duration) (value *[]byte, err err
 
 // put makes one short call, because the pauses within a long one would miss the return of the store. Close
 // doesn't interrupt it, or nobody would know the lease. It returns a lease if there is one to release.
-func (r *Registration) put(value []byte, kind traffic, patience time.Duration) (*Lease, error) {
-	ctx, cancel := context.WithTimeout(withTraffic(context.Background(), kind), patience)
+func (r *Registration) put(value []byte, kind traffic.Kind, patience time.Duration) (*Lease, error) {
+	ctx, cancel := context.WithTimeout(traffic.With(context.Background(), kind), patience)
 	defer cancel()
 	defer context.AfterFunc(r.open, func() {
-		if kind.follows() && r.client.backoff.allSilent() { // the farewell must not wait for the backoff
+		if kind.Follows() && r.client.nodes.Backoff.AllSilent() { // the farewell must not wait for the backoff
 			cancel()
 		}
 	})()
-	if kind.follows() {
-		return r.putReport(ctx, value)
+	if kind.Follows() {
+		return r.putReport(ctx, kind, value)
 	}
 	return r.putWithLease(ctx, value)
 }

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/nodes"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 	"github.com/fencekv/fencekv/internal/sys/randomid"
 )
@@ -50,15 +52,15 @@ func (c *Client) renewTogether(leases []*Lease) {
 		}
 	}
 	token := c.AuthToken()
-	var endpoint target
+	var endpoint nodes.Target
 	var conn *linkConn
-	if slices.ContainsFunc(leases, func(l *Lease) bool { return l.traffic == urgent }) {
+	if slices.ContainsFunc(leases, func(l *Lease) bool { return l.traffic == traffic.Urgent }) {
 		endpoint = c.renewalTarget()
 		conn = c.renewalWay(endpoint, token).currentLink(token)
 	}
 	ids, started := randomid.Many(len(leases)), make([]*renewal, 0, len(leases))
 	for i, l := range leases {
-		if conn != nil && l.traffic == urgent && l.ctx.Err() == nil {
+		if conn != nil && l.traffic == traffic.Urgent && l.ctx.Err() == nil {
 			r := spareRenewals.Get().(*renewal)
 			*r = renewal{lease: l, token: token}
 			if r.queue(conn, endpoint, ids[i], sent) {
@@ -75,7 +77,7 @@ func (c *Client) renewTogether(leases []*Lease) {
 }
 
 // queue queues the renewal on conn, if that needs no waiting.
-func (r *renewal) queue(conn *linkConn, endpoint target, id string, sent time.Time) bool {
+func (r *renewal) queue(conn *linkConn, endpoint nodes.Target, id string, sent time.Time) bool {
 	l := r.lease
 	r.request = link.Call{Op: link.Renew, Key: l.granted.Resource, LeaseID: l.granted.LeaseID, RequestID: id}
 	payload := r.request.Append(make([]byte, 0, 256))
@@ -99,7 +101,7 @@ func (c *Client) awaitRenewals(started []*renewal, late <-chan struct{}) {
 		default:
 			if i == len(started)-1 {
 				c.learnRevision(call.conn.store, call.result.Revision)
-				c.endpoints.learn(call.answer.endpoint, call.conn.store, call.node.Leader)
+				c.nodes.Learn(call.answer.endpoint, call.conn.store, call.node.Leader)
 			}
 			l.scheduleRenewal(l.noteRenewal(call.answer.endpoint, &call.answer, nil))
 			spareRenewals.Put(r)

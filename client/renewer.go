@@ -5,6 +5,9 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/fencekv/fencekv/client/internal/nodes"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 )
 
 const (
@@ -51,7 +54,7 @@ func (r *renewer) add(l *Lease) {
 		r.timer = time.AfterFunc(clockCheckInterval, func() { r.run(c) })
 	}
 	r.leases[l] = struct{}{}
-	if l.traffic == urgent {
+	if l.traffic == traffic.Urgent {
 		r.urgent++
 		r.wakeBy(time.Now().Add(clockCheckInterval))
 	}
@@ -64,7 +67,7 @@ func (r *renewer) remove(l *Lease) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.leases, l)
-	if l.traffic == urgent {
+	if l.traffic == traffic.Urgent {
 		r.urgent--
 	}
 	if len(r.queue) > 2*len(r.leases) {
@@ -104,7 +107,7 @@ func (r *renewer) run(c *Client) {
 	r.startOverdue()
 	r.wakeAt = r.checked.Add(clockCheckInterval)
 	if r.urgent == 0 && len(r.overdue) == 0 { // no work must stop for a report, and a fleet has thousands
-		r.wakeAt = r.checked.Add(maxPatientPause)
+		r.wakeAt = r.checked.Add(nodes.MaxPatientPause)
 	}
 	r.timer.Reset(time.Until(r.wakeAt))
 	r.wakeIfDue()

@@ -3,6 +3,9 @@ package client
 import (
 	"math"
 	"time"
+
+	"github.com/fencekv/fencekv/client/internal/nodes"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 )
 
 // This file has what differs for the lease of a report. It is renewed after 5 s. Rollouts take it for overdue after
@@ -14,29 +17,29 @@ const reportHedgeAfter = 1500 * time.Millisecond
 // reportLastCalls are the times since the last renewal at which one try skips the backoff.
 var reportLastCalls = [...]time.Duration{7 * time.Second, 13400 * time.Millisecond}
 
-func (l *Lease) routing() routing {
-	if l.traffic == patient {
-		return routing{prefer: sameNode, traffic: patient}
+func (l *Lease) routing() nodes.Routing {
+	if l.traffic == traffic.Patient {
+		return nodes.Routing{Prefer: nodes.SameNode, Traffic: traffic.Patient}
 	}
 	return urgentRenewals
 }
 
 // copyRouting is routing for the copies of a renewal. It ignores a crowd, which may be over when they are due.
-func (l *Lease) copyRouting() routing {
-	if l.traffic == patient {
-		return routing{prefer: sameNode}
+func (l *Lease) copyRouting() nodes.Routing {
+	if l.traffic == traffic.Patient {
+		return nodes.Routing{Prefer: nodes.SameNode}
 	}
 	return urgentRenewals
 }
 
 // nextTraffic returns the traffic of the next try to renew.
-func (l *Lease) nextTraffic() traffic {
+func (l *Lease) nextTraffic() traffic.Kind {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	kind := l.traffic
 	for l.untilLastCallLocked() <= 0 {
 		l.lastCalls++
-		kind = prompt
+		kind = traffic.Prompt
 	}
 	return kind
 }
@@ -50,7 +53,7 @@ func (l *Lease) untilLastCall() time.Duration {
 
 // untilLastCallLocked needs l.mu.
 func (l *Lease) untilLastCallLocked() time.Duration {
-	if l.traffic != patient || l.lastCalls == len(reportLastCalls) {
+	if l.traffic != traffic.Patient || l.lastCalls == len(reportLastCalls) {
 		return math.MaxInt64
 	}
 	return reportLastCalls[l.lastCalls] - l.elapsed(time.Now())
@@ -58,12 +61,12 @@ func (l *Lease) untilLastCallLocked() time.Duration {
 
 // patienceWith returns how much longer a renewal needs no copy, because its node has shown since then that it is only
 // busy. In an election or without a leader, that node refuses the renewal by itself. But it may be unable to commit, so
-// the patience ends before the report is overdue, or before it expires. way_crowd.go has another reason to wait.
-func (l *Lease) patienceWith(node target, sent time.Time, tries int) time.Duration {
-	if l.traffic != patient {
+// the patience ends before the report is overdue, or before it expires. A crowd is another reason to wait.
+func (l *Lease) patienceWith(node nodes.Target, sent time.Time, tries int) time.Duration {
+	if l.traffic != traffic.Patient {
 		return 0
 	}
-	if l.client.endpoints.isKept(node) {
+	if l.client.nodes.IsKept(node) {
 		return minContact
 	}
 	conn := l.client.ways.at(node).shared.currentLink(l.client.AuthToken())

@@ -7,7 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
 
 // This file lets a report keep its lease. A put with the token costs the nodes far less than a new lease, and leaves
@@ -31,11 +33,11 @@ type overwrites struct {
 }
 
 // putReport stores a value under the lease that the report has, or else under a new one.
-func (r *Registration) putReport(ctx context.Context, value []byte) (*Lease, error) {
+func (r *Registration) putReport(ctx context.Context, kind traffic.Kind, value []byte) (*Lease, error) {
 	last := &r.overwrites
 	if lease := last.lease; lease != nil && lease.untilLate() > 0 {
 		last.lease = nil
-		err := r.overwrite(ctx, lease, value)
+		err := r.overwrite(ctx, kind, lease, value)
 		if err == nil {
 			*last = overwrites{lease: lease, value: value}
 			return lease, nil
@@ -57,10 +59,11 @@ func (r *Registration) putReport(ctx context.Context, value []byte) (*Lease, err
 }
 
 // overwrite puts a value with the token of lease.
-func (r *Registration) overwrite(ctx context.Context, lease *Lease, value []byte) error {
-	ctx, abandon := context.WithCancelCause(r.withStay(ctx, lease))
+func (r *Registration) overwrite(ctx context.Context, kind traffic.Kind, lease *Lease, value []byte) error {
+	stay := r.newStay(kind, lease)
+	ctx, abandon := context.WithCancelCause(ctx)
 	defer abandon(nil)
-	if trafficOf(ctx) == patient {
+	if kind == traffic.Patient {
 		defer time.AfterFunc(overtakeAfter, func() {
 			waiting, cancel := context.WithTimeout(ctx, overwriteTimeout-overtakeAfter)
 			defer cancel()
@@ -69,7 +72,10 @@ func (r *Registration) overwrite(ctx context.Context, lease *Lease, value []byte
 		}).Stop()
 	}
 	// Below cluster level 3, the token of an expired lease could create a key that never ends.
-	_, err := r.client.Put(ctx, r.key, value, lease.Fence(), If(Exists()), ContentType(wire.TypeJSON))
+	options := []WriteOption{lease.Fence(), If(Exists()), ContentType(wire.TypeJSON)}
+	put := newCompact(&link.Call{Op: link.Put, Key: r.key, Value: value})
+	put.stay = stay
+	_, err := write[Written](ctx, r.client, put, options)
 	if err != nil && context.Cause(ctx) == errAbandoned {
 		return errors.Join(err, errAbandoned)
 	}

@@ -5,6 +5,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/fault"
+	"github.com/fencekv/fencekv/client/internal/nodes"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -20,43 +23,39 @@ const busyPause = time.Second
 // maxStayPause leaves time for the farewell, because Close doesn't interrupt the pauses of a put.
 const maxStayPause = reportPatience / 2
 
-type stayKey struct{}
-
-// reportStay belongs to one put with the token of lease.
+// reportStay belongs to one put with the token of lease, and to the calls that the put needs.
 type reportStay struct {
 	lease     *Lease
 	leaving   *atomic.Bool
 	busyUntil time.Time // from then on, it leaves a node that turns it away
 }
 
-// withStay returns a context for the put of a report that has lease.
-func (r *Registration) withStay(ctx context.Context, lease *Lease) context.Context {
+// newStay returns the stay for the put of a report that has lease.
+func (r *Registration) newStay(kind traffic.Kind, lease *Lease) *reportStay {
 	limit := reportLateAfter
-	if trafficOf(ctx) == prompt {
+	if kind == traffic.Prompt {
 		limit = reportHedgeAfter
 	}
-	return context.WithValue(ctx, stayKey{}, reportStay{lease: lease, leaving: &r.leaving, busyUntil: time.Now().Add(limit)})
+	return &reportStay{lease: lease, leaving: &r.leaving, busyUntil: time.Now().Add(limit)}
 }
 
-// stayAfter is positive if a call stays at node, although a try there has failed with err. It limits the next pause.
-func stayAfter(ctx context.Context, node target, err error) time.Duration {
-	stay, isReport := ctx.Value(stayKey{}).(reportStay)
+// after is positive if a call stays at node, although a try there has failed with err. It limits the next pause.
+// stay may be nil.
+func (stay *reportStay) after(ctx context.Context, node nodes.Target, err error) time.Duration {
 	switch {
-	case isReport && isBusy(err) && !stay.leaving.Load():
+	case stay == nil:
+	case isBusy(err) && !stay.leaving.Load():
 		return min(stay.lease.stayAt(node), time.Until(stay.busyUntil), maxStayPause)
-	case isReport && context.Cause(ctx) == errAbandoned:
+	case context.Cause(ctx) == errAbandoned:
 		return stay.lease.stayAt(node)
 	}
 	return 0
 }
 
 // withHTTPDeadline limits a try over plain HTTP. A report that says healthy gets the rest of its stay.
-func withHTTPDeadline(ctx context.Context, op *Call, node target, deadline time.Time) (context.Context, context.CancelFunc) {
-	if op.traffic != patient {
-		return context.WithDeadline(ctx, deadline)
-	}
-	stay, isReport := ctx.Value(stayKey{}).(reportStay)
-	if !isReport {
+func withHTTPDeadline(ctx context.Context, op *Call, node nodes.Target, deadline time.Time) (context.Context, context.CancelFunc) {
+	stay := op.stay
+	if stay == nil || op.traffic != traffic.Patient {
 		return context.WithDeadline(ctx, deadline)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -68,18 +67,18 @@ func withHTTPDeadline(ctx context.Context, op *Call, node target, deadline time.
 			case <-time.After(rest):
 			}
 		}
-		cancel(errSilent)
+		cancel(fault.ErrSilent)
 	}()
 	return ctx, func() { cancel(nil) }
 }
 
 // stayAt returns for how long the lease's report still waits at node. That ends if the consumer moves.
-func (l *Lease) stayAt(node target) time.Duration {
+func (l *Lease) stayAt(node nodes.Target) time.Duration {
 	rest := l.untilLate()
 	if rest <= 0 {
 		return 0
 	}
-	if followed, _ := l.client.nextTarget(l.routing(), nil); followed != node {
+	if followed, _ := l.client.nodes.Next(l.routing(), nil); followed != node {
 		return 0
 	}
 	return rest
@@ -87,7 +86,7 @@ func (l *Lease) stayAt(node target) time.Duration {
 
 // untilLate is positive only for a report whose renewal needs no copy yet.
 func (l *Lease) untilLate() time.Duration {
-	if l.traffic != patient || l.ctx.Err() != nil {
+	if l.traffic != traffic.Patient || l.ctx.Err() != nil {
 		return 0
 	}
 	l.mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/fencekv/fencekv/client/internal/nodes"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -26,7 +27,7 @@ func (op *Call) mayHideCopy(header http.Header, err error) bool {
 	if CodeOf(err) == wire.CodeUnauthenticated { // a node needs the base to see that the credential has just ended
 		return op.RequestBase == nil && op.scope != ""
 	}
-	return rulesOf(err).Has(wire.Undecided) || errors.Is(err, errOtherStore)
+	return rulesOf(err).Has(wire.Undecided) || errors.Is(err, nodes.ErrOtherStore)
 }
 
 // hasApplied reports whether a refusal says that an earlier copy took effect.
@@ -45,7 +46,7 @@ func isWorthSealing(err error) bool {
 // the client has made the request ID. A caller may want to use its own ID again after a refusal.
 func (c *Client) sealRefused(ctx context.Context, op *Call, scope string) bool {
 	seal := newSeal(scope, op.RequestID, op.RequestBase)
-	seal.store, seal.deadline = op.store, op.deadline
+	seal.store, seal.deadline, seal.stay = op.store, op.deadline, op.stay
 	fate, _, err := doJSON[Fate](ctx, c, seal)
 	if err != nil { // the store never forgets a request that waits or holds a lock
 		return op.inParts() && CodeOf(err) == wire.CodeRequestExpired

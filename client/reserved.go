@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/fencekv/fencekv/client/internal/nodes"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
@@ -18,7 +19,7 @@ func (op *Call) isRenewal() bool {
 
 // renewalWay returns the way whose link takes a renewal to endpoint. While only the shared link is open, it
 // is that one. A new connection takes long on a slow line, and there may be none left.
-func (c *Client) renewalWay(endpoint target, token string) *way {
+func (c *Client) renewalWay(endpoint nodes.Target, token string) *way {
 	ways := c.ways.at(endpoint)
 	switch {
 	case ways.reserved.currentLink(token) != nil:
@@ -33,15 +34,15 @@ func (c *Client) renewalWay(endpoint target, token string) *way {
 }
 
 // renewalTarget returns where urgent renewals go.
-func (c *Client) renewalTarget() target {
-	next, _ := c.nextTarget(urgentRenewals, nil)
+func (c *Client) renewalTarget() nodes.Target {
+	next, _ := c.nodes.Next(urgentRenewals, nil)
 	return next
 }
 
 // reserveConnection opens the connection for renewals before they need it. The renewer calls it regularly.
 func (c *Client) reserveConnection() {
 	endpoint, token := c.renewalTarget(), c.AuthToken()
-	if c.leaderProbe.isRunning() { // renewals will probably go there
+	if c.nodes.IsConnecting() { // renewals will probably go there
 		return
 	}
 	ways := c.ways.at(endpoint)
@@ -61,12 +62,12 @@ func (c *Client) reserveConnection() {
 
 // awaitsReservedHTTP reports whether reserveConnection has yet to open an HTTP connection to endpoint. Until
 // then, renewals use the shared ones, as in renewalWay.
-func (c *Client) awaitsReservedHTTP(endpoint target) bool {
+func (c *Client) awaitsReservedHTTP(endpoint nodes.Target) bool {
 	_, canReserve := c.sharedTransport(endpoint).(*http.Transport)
 	return canReserve && !c.ways.at(endpoint).reserved.hasHTTPConnection()
 }
 
-func (c *Client) sharedTransport(endpoint target) http.RoundTripper {
+func (c *Client) sharedTransport(endpoint nodes.Target) http.RoundTripper {
 	if _, ours := c.http.Transport.(*fileTransport); !ours && c.dialer == nil {
 		return c.http.Transport
 	}
@@ -81,7 +82,7 @@ func withReserved(ctx context.Context) context.Context {
 }
 
 // httpWay returns the way for an HTTP request under ctx.
-func (c *Client) httpWay(ctx context.Context, endpoint target) *way {
+func (c *Client) httpWay(ctx context.Context, endpoint nodes.Target) *way {
 	if ctx.Value(reservedKey{}) != nil {
 		return c.ways.at(endpoint).reserved
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/fault"
+	"github.com/fencekv/fencekv/client/internal/nodes"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -14,7 +16,7 @@ import (
 
 // tryResult is how a try has ended, unless it has succeeded.
 type tryResult struct {
-	endpoint target
+	endpoint nodes.Target
 	answer   *Answer // nil if no node has answered
 	err      error   // nil if the node says that the acquire still waits
 	rules    wire.Rules
@@ -44,11 +46,11 @@ type retryState struct {
 	excused bool // see excuses
 
 	// In each round, every target is tried once.
-	tried   []target // in this round
-	passing bool     // a try of this round has failed in a way that may pass
-	busy    bool     // in this round, a node has said that it can't serve at the moment
-	paused  int      // ordinary pauses so far
-	hurried int      // pauses that were short because of an election
+	tried   []nodes.Target // in this round
+	passing bool           // a try of this round has failed in a way that may pass
+	busy    bool           // in this round, a node has said that it can't serve at the moment
+	paused  int            // ordinary pauses so far
+	hurried int            // pauses that were short because of an election
 
 	// These explain more than the silence of the other targets.
 	report tryResult // the last answer of a busy node
@@ -89,7 +91,7 @@ func (s retryState) next(op *Call, r tryResult, endsRound bool, jitter float64) 
 	default:
 		return s, decision{step: stepFail, cause: r}
 	}
-	if s.tried = append(slices.Clip(s.tried), r.endpoint); !endsRound && !errors.Is(r.err, errLoginToken) {
+	if s.tried = append(slices.Clip(s.tried), r.endpoint); !endsRound && !errors.Is(r.err, fault.ErrLoginToken) {
 		return s, decision{cause: r}
 	}
 
@@ -123,7 +125,7 @@ func (s retryState) explain(last tryResult) tryResult {
 
 // excuses reports whether the same target gets another try, because this process was paused. That happens only
 // once, or a process that is always late would never leave a frozen node.
-func (s retryState) excuses(err error) bool { return !s.excused && errors.Is(err, errPaused) }
+func (s retryState) excuses(err error) bool { return !s.excused && errors.Is(err, fault.ErrPaused) }
 
 // weightOf orders lasting faults by how much they tell the user.
 func weightOf(err error) int {
@@ -152,8 +154,8 @@ func rulesOf(err error) (rules wire.Rules) {
 			rules = rules&^wire.TryElsewhere | wire.TryLater
 		}
 	}
-	t, unanswered := errors.AsType[*tryError](err)
-	if _, plaintext := errors.AsType[plaintextError](err); plaintext || unanswered && t.final {
+	t, unanswered := errors.AsType[*fault.Error](err)
+	if _, plaintext := errors.AsType[plaintextError](err); plaintext || unanswered && t.Final {
 		return rules&^wire.TryLater | wire.TryElsewhere
 	} else if unanswered {
 		return rules&^wire.TryElsewhere | wire.TryLater
@@ -163,9 +165,9 @@ func rulesOf(err error) (rules wire.Rules) {
 
 // resultOf describes a try. A node of another cluster doesn't know the credential, so a 401 is a fault of
 // the target until the client knows its store.
-func (c *Client) resultOf(endpoint target, a *Answer, err error) tryResult {
+func (c *Client) resultOf(endpoint nodes.Target, a *Answer, err error) tryResult {
 	r := tryResult{endpoint, a, err, rulesOf(err)}
-	if a != nil && a.Status == http.StatusUnauthorized && c.endpoints.ownStore() == "" {
+	if a != nil && a.Status == http.StatusUnauthorized && c.nodes.Store() == "" {
 		r.rules |= wire.TryElsewhere
 	}
 	return r
@@ -174,13 +176,13 @@ func (c *Client) resultOf(endpoint target, a *Answer, err error) tryResult {
 // isLastingFault reports whether another try would fail in the same way at this target, but may
 // succeed at another one.
 func (c *Client) isLastingFault(a *Answer, err error) bool {
-	return err != nil && c.resultOf(target{}, a, err).rules.Has(wire.TryElsewhere)
+	return err != nil && c.resultOf(nodes.Target{}, a, err).rules.Has(wire.TryElsewhere)
 }
 
 // wasReceived reports whether a try that has failed with err may have taken effect.
 func wasReceived(err error) bool {
-	if t, ok := errors.AsType[*tryError](err); ok {
-		return t.sent
+	if t, ok := errors.AsType[*fault.Error](err); ok {
+		return t.Sent
 	}
 	p, ok := errors.AsType[*Problem](err)
 	return ok && p.Outcome == wire.Unknown
@@ -191,7 +193,7 @@ func wasReceived(err error) bool {
 func (op *Call) hasOutdatedBase(a *Answer, err error) bool {
 	p, refused := errors.AsType[*Problem](err)
 	return refused && a != nil && p.Horizon > 0 && !passedProxy(a.Header) &&
-		(p.Horizon > *op.RequestBase || differentStores(op.store, a.Header.Get(wire.HeaderStore)))
+		(p.Horizon > *op.RequestBase || nodes.DifferentStores(op.store, a.Header.Get(wire.HeaderStore)))
 }
 
 // restart makes op a new request after hasOutdatedBase. No try may have taken effect, and nobody else

@@ -6,42 +6,26 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/nodes"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // This file says which calls follow the leader. Calls that any node can serve stay where they were sent, or
 // replicas would take no load off the leader. test/clients/contract holds every client to this.
 
-// routing says where the tries of a call go. The zero value prefers the leader.
-type routing struct {
-	only   string // if it is not empty, all tries go to the addresses of this URL
-	prefer preference
+var urgentRenewals = nodes.Routing{Traffic: traffic.Urgent, Renewal: true}
 
-	// These say which connection to open to an unlisted leader.
-	traffic traffic
-	renewal bool
-}
-
-var urgentRenewals = routing{traffic: urgent, renewal: true}
-
-type preference int
-
-const (
-	anyLeader    preference = iota // other nodes would only forward the call
-	listedLeader                   // any node serves the call, but asks the leader whether it is current
-	sameNode                       // the call doesn't need the leader, or is not worth a connection to it
-)
-
-func (op *Call) routing() routing {
-	r := routing{only: op.Endpoint, traffic: op.traffic}
+func (op *Call) routing() nodes.Routing {
+	r := nodes.Routing{Only: op.Endpoint, Traffic: op.traffic}
 	switch {
-	case op.traffic.follows():
-		r.prefer = sameNode
+	case op.traffic.Follows():
+		r.Prefer = nodes.SameNode
 	case op.Method != http.MethodGet && op.Method != http.MethodHead:
 	case op.Path == wire.RouteWatch, op.Path == wire.RouteConfig, op.compact != nil && op.compact.Stale, op.Query.Get("consistency") == "stale":
-		r.prefer = sameNode
+		r.Prefer = nodes.SameNode
 	case op.compact != nil, strings.HasPrefix(op.Path, wire.RouteKV), strings.HasPrefix(op.Path, wire.RouteDocument):
-		r.prefer = listedLeader
+		r.Prefer = nodes.ListedLeader
 	}
 	return r
 }
@@ -50,12 +34,32 @@ func (op *Call) routing() routing {
 func (c *Client) awaitListed(ctx context.Context, prefix string) bool {
 	pause := newBackoff(time.Second, 20*time.Second)
 	for waitFor(ctx, pause.NextBackOff()); ctx.Err() == nil; waitFor(ctx, pause.NextBackOff()) {
-		op, node := newList(prefix, []ReadOption{Limit(1)}), c.endpoints.currentListed()
+		op, node := newList(prefix, []ReadOption{Limit(1)}), c.nodes.Current()
 		_, err := c.try(ctx, &op, node)
 		if err == nil {
 			return true
 		}
-		c.endpoints.switchFrom(node, err)
+		c.nodes.SwitchFrom(node, err)
 	}
 	return false
+}
+
+// connectToLeader asks an unlisted leader for its status, over the way that calls with this routing need.
+func (c *Client) connectToLeader(ctx context.Context, leader nodes.Target, r nodes.Routing) error {
+	ways := c.ways.at(leader)
+	w := ways.shared
+	if r.Renewal {
+		w, ctx = ways.reserved, withReserved(ctx)
+	}
+	op := &Call{Method: http.MethodGet, Path: wire.RouteStatus, traffic: r.Traffic}
+	token, sent := c.AuthToken(), time.Now() // try might log in there, and other calls would wait for that
+	deadline := sent.Add(c.cfg.tryTimeout())
+	call, err := c.sendOverLink(ctx, w, op, token, sent, deadline)
+	_, err = c.finishTry(ctx, op, leader, token, sent, deadline, call, err)
+	return err
+}
+
+func (c *Client) isConnectedTo(t nodes.Target) bool {
+	ways := c.ways.at(t)
+	return ways.shared.isConnected() || ways.reserved.isConnected()
 }

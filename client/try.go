@@ -14,6 +14,9 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/fault"
+	"github.com/fencekv/fencekv/client/internal/nodes"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 	"github.com/fencekv/fencekv/internal/sys/envproxy"
@@ -29,50 +32,30 @@ const maxErrorPage = 4 << 10
 // minContact is the least time that a target gets to show that it works.
 const minContact = 250 * time.Millisecond
 
-// tryError says why a try got no answer from a fencekv node.
-type tryError struct {
-	err   error
-	sent  bool // the request may have reached the store
-	final bool // another try at this target would fail in the same way
-}
-
-func (e *tryError) Error() string { return e.err.Error() }
-func (e *tryError) Unwrap() error { return e.err }
-
 // Retryable marks an error that Call.Sink returns. The client then sends the call again, for
 // example because the download was cut off.
-func Retryable(err error) error { return &tryError{err: err, sent: true} }
+func Retryable(err error) error { return &fault.Error{Err: err, Sent: true} }
 
 // try sends op to endpoint once. If the node answers with a problem, try returns both the problem
 // and the answer.
-func (c *Client) try(ctx context.Context, op *Call, endpoint target) (*Answer, error) {
+func (c *Client) try(ctx context.Context, op *Call, endpoint nodes.Target) (*Answer, error) {
 	if err := ctx.Err(); err != nil {
-		return nil, &tryError{err: err}
+		return nil, &fault.Error{Err: err}
 	}
-	if op.traffic == patient {
-		if err := c.backoff.admit(endpoint); err != nil {
+	if op.traffic == traffic.Patient {
+		if err := c.nodes.Backoff.Admit(endpoint); err != nil {
 			return nil, err
 		}
 	}
 	a, err := c.tryNow(ctx, op, endpoint)
-	if op.traffic.follows() && a == nil && isNodesFault(ctx, err) && !errors.Is(err, errLoginToken) {
-		c.backoff.noteSilence(endpoint, err)
+	if op.traffic.Follows() && a == nil && fault.BlamesNode(ctx, err) && !errors.Is(err, fault.ErrLoginToken) {
+		c.nodes.Backoff.NoteSilence(endpoint, err)
 	}
 	return a, err
 }
 
-// isNodesFault reports whether a try has failed, and not because of this process.
-func isNodesFault(ctx context.Context, err error) bool {
-	if err == nil || errors.Is(err, context.Canceled) {
-		return false
-	}
-	// net/http returns the cause of a cancellation instead.
-	canceled := errors.Is(ctx.Err(), context.Canceled) && !errors.Is(err, errSilent)
-	return !canceled && !errors.Is(err, errPaused) && !errors.Is(err, errSlow)
-}
-
 // tryNow is try without the backoff.
-func (c *Client) tryNow(ctx context.Context, op *Call, endpoint target) (*Answer, error) {
+func (c *Client) tryNow(ctx context.Context, op *Call, endpoint nodes.Target) (*Answer, error) {
 	token, refused, err := c.tokenFor(ctx, op, endpoint)
 	if err != nil {
 		return refused, err
@@ -84,10 +67,10 @@ func (c *Client) tryNow(ctx context.Context, op *Call, endpoint target) (*Answer
 	}
 	deadline := earlier(sent.Add(limit), op.deadline)
 	if !sent.Before(deadline) {
-		return nil, &tryError{err: context.DeadlineExceeded}
+		return nil, &fault.Error{Err: context.DeadlineExceeded}
 	}
 	w := c.ways.at(endpoint).shared
-	if op.isRenewal() && !op.traffic.follows() {
+	if op.isRenewal() && !op.traffic.Follows() {
 		w = c.renewalWay(endpoint, token)
 		if op.compact == nil || !c.awaitsReservedHTTP(endpoint) { // only a Lease has a connection opened for it
 			ctx = withReserved(ctx)
@@ -119,13 +102,13 @@ func (c *Client) contactDeadline(ctx context.Context, op *Call, sent, deadline t
 //
 // A Lease has no time for two round trips, and any other store would refuse its renewal. So it asks only a target
 // that has never served the client.
-func (c *Client) probe(ctx context.Context, op *Call, endpoint target, token string, sent, deadline time.Time) error {
-	if op.Endpoint != "" || !c.endpoints.isDoubtful(endpoint) || op.hedged && c.endpoints.hasServed(endpoint) {
+func (c *Client) probe(ctx context.Context, op *Call, endpoint nodes.Target, token string, sent, deadline time.Time) error {
+	if op.Endpoint != "" || !c.nodes.IsDoubtful(endpoint) || op.hedged && c.nodes.HasServed(endpoint) {
 		return nil
 	}
 	contact := c.contactDeadline(ctx, op, sent, deadline)
 	hurried := contact.Before(earlier(sent.Add(c.cfg.tryTimeout()), deadline))
-	if !hurried && !(op.mutates() && (op.AtMostOnce && op.hasSpare || c.endpoints.ownStore() != "")) {
+	if !hurried && !(op.mutates() && (op.AtMostOnce && op.hasSpare || c.nodes.Store() != "")) {
 		return nil
 	}
 	ctx, cancel := context.WithDeadline(ctx, contact)
@@ -136,25 +119,25 @@ func (c *Client) probe(ctx context.Context, op *Call, endpoint target, token str
 		err = c.checkSender(op, endpoint, response)
 		_, _ = io.CopyN(io.Discard, response.Body, 1<<20) // so that op can use the connection
 	}
-	if t, ok := errors.AsType[*tryError](err); ok {
-		t.sent = false
+	if t, ok := errors.AsType[*fault.Error](err); ok {
+		t.Sent = false
 	}
 	return err
 }
 
 // finishTry continues a try with what the link has returned.
-func (c *Client) finishTry(ctx context.Context, op *Call, endpoint target, token string, sent, deadline time.Time, call *linkCall, err error) (*Answer, error) {
+func (c *Client) finishTry(ctx context.Context, op *Call, endpoint nodes.Target, token string, sent, deadline time.Time, call *linkCall, err error) (*Answer, error) {
 	a, err := c.receive(ctx, op, endpoint, token, sent, deadline, call, err)
-	if !isNodesFault(ctx, err) {
+	if !fault.BlamesNode(ctx, err) {
 		return a, err
 	}
-	if call != nil && op.traffic == ordinary && call.conn.lostCall.Load() { // other traffic waits until a new link works
+	if call != nil && op.traffic == traffic.Ordinary && call.conn.lostCall.Load() { // other traffic waits until a new link works
 		call.conn.way.dropLink(call.conn) // the next try must not vanish in the same connection
 	}
-	if _, unanswered := errors.AsType[*tryError](err); unanswered && a == nil || c.isLastingFault(a, err) {
-		c.endpoints.markFaulty(endpoint)
+	if _, unanswered := errors.AsType[*fault.Error](err); unanswered && a == nil || c.isLastingFault(a, err) {
+		c.nodes.MarkFaulty(endpoint)
 		ways := c.ways.at(endpoint)
-		if c.dialer != nil && hasName(endpoint.url) {
+		if c.dialer != nil && hasName(endpoint.URL) {
 			ways.shared.noteFault(err)
 		}
 		if op.isRenewal() && (wasReceived(err) || c.isLastingFault(a, err)) { // after a failed dial, there may be no other
@@ -165,13 +148,13 @@ func (c *Client) finishTry(ctx context.Context, op *Call, endpoint target, token
 }
 
 // receive reads the answer from the link, or gets it over plain HTTP.
-func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token string, sent, deadline time.Time, call *linkCall, err error) (*Answer, error) {
+func (c *Client) receive(ctx context.Context, op *Call, endpoint nodes.Target, token string, sent, deadline time.Time, call *linkCall, err error) (*Answer, error) {
 	var response *http.Response
 	switch {
 	case err == nil && call.answer.compact != nil:
 		c.learnRevision(call.conn.store, call.result.Revision)
-		c.endpoints.learn(endpoint, call.conn.store, call.node.Leader)
-		c.backoff.noteResponse(endpoint, true)
+		c.nodes.Learn(endpoint, call.conn.store, call.node.Leader)
+		c.nodes.Backoff.NoteResponse(endpoint, true)
 		return &call.answer, nil
 	case err == nil:
 		var done func()
@@ -201,7 +184,7 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 	}
 	a := &Answer{Status: response.StatusCode, Header: response.Header, Sent: sent, endpoint: endpoint}
 	if a.Status == http.StatusUnauthorized {
-		if differentStores(c.endpoints.ownStore(), a.Header.Get(wire.HeaderStore)) { // it can't judge the credential
+		if nodes.DifferentStores(c.nodes.Store(), a.Header.Get(wire.HeaderStore)) { // it can't judge the credential
 			if err := c.checkSender(op, endpoint, response); err != nil {
 				return nil, err
 			}
@@ -213,9 +196,9 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 		switch {
 		case err != nil:
 			err = fmt.Errorf("the credential was refused, and can't be read again: %w", err)
-			return nil, &tryError{err: err, sent: inDoubt, final: true}
+			return nil, &fault.Error{Err: err, Sent: inDoubt, Final: true}
 		case renewed && inDoubt:
-			return nil, &tryError{err: errors.New("the credential was replaced during the request"), sent: true}
+			return nil, &fault.Error{Err: errors.New("the credential was replaced during the request"), Sent: true}
 		case renewed:
 			response.Body.Close()
 			again := *op
@@ -226,10 +209,10 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 	if err := c.checkSender(op, endpoint, response); err != nil {
 		return nil, err
 	}
-	c.backoff.noteResponse(endpoint, a.Status < http.StatusInternalServerError && a.Status != http.StatusTooManyRequests)
+	c.nodes.Backoff.NoteResponse(endpoint, a.Status < http.StatusInternalServerError && a.Status != http.StatusTooManyRequests)
 	if op.Sink != nil && a.Status/100 == 2 {
 		if op.Endpoint == "" {
-			c.endpoints.learn(endpoint, a.Header.Get(wire.HeaderStore), "")
+			c.nodes.Learn(endpoint, a.Header.Get(wire.HeaderStore), "")
 		}
 		return a, op.Sink(response.Body)
 	}
@@ -244,25 +227,25 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 	}
 	switch {
 	case err != nil:
-		return nil, &tryError{err: fmt.Errorf("read response: %w", blamePause(ctx, err)), sent: true}
+		return nil, &fault.Error{Err: fmt.Errorf("read response: %w", fault.BlamePause(ctx, err)), Sent: true}
 	case len(a.Body) > maxAnswer:
-		return nil, &tryError{err: fmt.Errorf("read response: it is longer than %d bytes", maxAnswer), sent: true, final: true}
+		return nil, &fault.Error{Err: fmt.Errorf("read response: it is longer than %d bytes", maxAnswer), Sent: true, Final: true}
 	case op.wantsJSON && op.mutates() && a.Status/100 == 2 && !json.Valid(a.Body): // a proxy may have cut it short
-		return nil, &tryError{err: errors.New("read response: it is damaged"), sent: true}
+		return nil, &fault.Error{Err: errors.New("read response: it is damaged"), Sent: true}
 	}
 	err = c.checkAnswer(op, a, endpoint)
 	if call != nil && op.Path == wire.RouteConfig && CodeOf(err) == wire.CodeRouteNotFound {
 		call.conn.lacksConfig.Store(true)
 		return c.receive(ctx, op, endpoint, token, sent, deadline, nil, errUseHTTP)
 	}
-	if call != nil && isCutOff(err) && time.Since(call.conn.opened) >= minLinkAge && (op.traffic == ordinary || len(c.endpoints.all()) == 1) {
+	if call != nil && isCutOff(err) && time.Since(call.conn.opened) >= minLinkAge && (op.traffic == traffic.Ordinary || len(c.nodes.All()) == 1) {
 		call.conn.way.dropLink(call.conn) // a load balancer can choose another node only for a new link
 	}
 	return a, err
 }
 
 // checkSender returns an error unless response comes from a node of the client's store.
-func (c *Client) checkSender(op *Call, endpoint target, response *http.Response) error {
+func (c *Client) checkSender(op *Call, endpoint nodes.Target, response *http.Response) error {
 	status := response.StatusCode
 	if !isFromNode(response) { // a proxy or another server answered
 		err := envproxy.ExplainResponse(response, fmt.Errorf("got %s from a server that is not a fencekv node", response.Status))
@@ -270,19 +253,19 @@ func (c *Client) checkSender(op *Call, endpoint target, response *http.Response)
 			err = errors.New("the server speaks only HTTPS\nUse an https:// address")
 		}
 		passing := status >= 500 || status == http.StatusRequestTimeout || status == http.StatusTooManyRequests
-		return &tryError{err: err, sent: status/100 == 2 || status >= 500, final: !passing}
+		return &fault.Error{Err: err, Sent: status/100 == 2 || status >= 500, Final: !passing}
 	}
 	if op.Endpoint != "" { // the caller may be asking a node that has not joined yet
 		return nil
 	}
 	store := response.Header.Get(wire.HeaderStore)
-	if c.endpoints.checkStore(endpoint, store) != nil {
+	if c.nodes.CheckStore(endpoint, store) != nil {
 		// The unknown of request_expired is only about the other store's records.
 		unknown := status == http.StatusGatewayTimeout ||
 			status != http.StatusGone && response.Header.Get(wire.HeaderOutcome) == string(wire.Unknown)
-		return &tryError{err: errOtherStore, sent: status/100 == 2 || unknown || op.mayHideCopy(response.Header, errOtherStore)}
+		return &fault.Error{Err: nodes.ErrOtherStore, Sent: status/100 == 2 || unknown || op.mayHideCopy(response.Header, nodes.ErrOtherStore)}
 	}
-	c.endpoints.confirm(endpoint, store)
+	c.nodes.Confirm(endpoint, store)
 	return nil
 }
 
@@ -293,33 +276,33 @@ func isCutOff(err error) bool {
 }
 
 // sendHTTP sends op as a plain HTTP request.
-func (c *Client) sendHTTP(ctx context.Context, op *Call, endpoint target, token string) (*http.Response, error) {
+func (c *Client) sendHTTP(ctx context.Context, op *Call, endpoint nodes.Target, token string) (*http.Response, error) {
 	var route envproxy.Route
 	if c.plain.limits(op) {
 		endDial := c.dials.begin(ctx, endpoint)
 		defer endDial()
 		if err := ctx.Err(); err != nil {
-			return nil, &tryError{err: blamePause(ctx, err)}
+			return nil, &fault.Error{Err: fault.BlamePause(ctx, err)}
 		}
 		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
 			endDial()
 			coalesceHTTP2(got.Conn)
 		}})
 	}
-	request, err := c.request(route.Track(ctx), op, endpoint.url, token)
+	request, err := c.request(route.Track(ctx), op, endpoint.URL, token)
 	if err != nil {
 		return nil, err
 	}
 	r, err := c.httpWay(ctx, endpoint).beginRequest(ctx, op.traffic)
 	if err != nil {
 		request.Body.Close()
-		return nil, &tryError{err: blamePause(ctx, err)}
+		return nil, &fault.Error{Err: fault.BlamePause(ctx, err)}
 	}
 	sender := *c.http
 	sender.Transport = c.sharedTransport(endpoint)
 	response, sent, err := r.send(sender, request)
 	if err != nil {
-		return nil, connectionError(blamePause(ctx, err), &route, sent)
+		return nil, connectionError(fault.BlamePause(ctx, err), &route, sent)
 	}
 	_, unwrapped := sender.Transport.(*http.Transport) // a wrapper may do anything before it connects
 	c.dials.noteProtocol(endpoint, unwrapped && response.ProtoMajor == 2)
@@ -335,12 +318,12 @@ func connectionError(err error, route *envproxy.Route, sent bool) error {
 		err = http.ErrSchemeMismatch
 	}
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
-	return &tryError{err: route.Explain(err), sent: sent, final: untrusted}
+	return &fault.Error{Err: route.Explain(err), Sent: sent, Final: untrusted}
 }
 
 // checkAnswer returns nil for a success, and otherwise the problem that the node reported. It also
 // remembers the revision and the leader that the answer names.
-func (c *Client) checkAnswer(op *Call, a *Answer, endpoint target) error {
+func (c *Client) checkAnswer(op *Call, a *Answer, endpoint nodes.Target) error {
 	if revision, err := wire.ParseNumber(a.Header.Get(wire.HeaderRevision)); err == nil && a.Header.Get(wire.HeaderReplayed) != "true" {
 		c.learnRevision(a.Header.Get(wire.HeaderStore), revision) // a replayed answer names an old one
 	}
@@ -359,7 +342,7 @@ func (c *Client) checkAnswer(op *Call, a *Answer, endpoint target) error {
 		if op.Path == wire.RouteStatus || op.Path == wire.RouteLogin {
 			leader = ""
 		}
-		c.endpoints.learn(endpoint, a.Header.Get(wire.HeaderStore), leader)
+		c.nodes.Learn(endpoint, a.Header.Get(wire.HeaderStore), leader)
 	}
 	return err
 }
@@ -373,7 +356,7 @@ func problemIn(a *Answer) error {
 	problem := &Problem{}
 	if kind != wire.TypeProblem || json.Unmarshal(a.Body, problem) != nil {
 		err := fmt.Errorf("got %d %s without a reason", a.Status, http.StatusText(a.Status))
-		return &tryError{err: err, sent: a.Status >= 500, final: a.Status < 500}
+		return &fault.Error{Err: err, Sent: a.Status >= 500, Final: a.Status < 500}
 	}
 	return typedError(problem)
 }

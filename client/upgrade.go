@@ -40,7 +40,7 @@ type upgrade struct {
 
 	// Guarded by ways.mu.
 	phase          upgradePhase
-	inCrowd        bool      // see way_crowd.go
+	inCrowd        bool      // see nodes.Chooser.JoinCrowd
 	upgradeResult            // is set with upgradeEnded
 	replacingSince time.Time // when the last replacement of its link began
 }
@@ -79,7 +79,7 @@ func (u *upgrade) run() upgradeResult {
 		},
 	})
 	header := http.Header{"Connection": {"Upgrade"}, "Upgrade": {link.Protocol}}
-	request, err := c.request(traced, &Call{Method: http.MethodGet, Path: wire.RouteLink, Header: header}, endpoint.url, u.identity.token)
+	request, err := c.request(traced, &Call{Method: http.MethodGet, Path: wire.RouteLink, Header: header}, endpoint.URL, u.identity.token)
 	if err != nil {
 		return upgradeResult{err: err}
 	}
@@ -102,7 +102,7 @@ func (u *upgrade) run() upgradeResult {
 		if opened, err = newLinkConn(frames, response.Header.Get(wire.HeaderStore), c.cfg.tryTimeout()); err == nil {
 			keepOpen()
 			opened.way = u.way
-			c.backoff.noteResponse(endpoint, false) // the call that wanted the link may have given up
+			c.nodes.Backoff.NoteResponse(endpoint, false) // the call that wanted the link may have given up
 			return upgradeResult{conn: opened}
 		}
 	default:
@@ -115,7 +115,7 @@ func (u *upgrade) run() upgradeResult {
 	if pause == retryFailedUpgrade && handshake >= c.cfg.tryTimeout() { // plain HTTP would only add handshakes
 		return upgradeResult{err: connectionError(err, &u.route, false)}
 	}
-	slog.Debug("fencekv: falling back to plain HTTP, which is slower", "endpoint", endpoint.url, "reason", err)
+	slog.Debug("fencekv: falling back to plain HTTP, which is slower", "endpoint", endpoint.URL, "reason", err)
 	return upgradeResult{err: errUseHTTP, retryAt: time.Now().Add(pause)}
 }
 

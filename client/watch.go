@@ -12,6 +12,8 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/fault"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/calltrace"
 	"github.com/fencekv/fencekv/internal/text/jsonerror"
@@ -34,7 +36,6 @@ const (
 )
 
 var (
-	errSilent  = errors.New("the node has stopped sending")
 	errStopped = errors.New("the caller wants no more events")
 	errExpired = errors.New("the credential of the watch is no longer valid")
 )
@@ -128,10 +129,10 @@ func (w *watch) readStream(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	// A node begins its answer at once.
-	silence := newSilenceTimer(min(w.client.cfg.openTimeout(), maxSilence), func() { cancel(errSilent) })
+	silence := fault.NewSilenceTimer(min(w.client.cfg.openTimeout(), maxSilence), func() { cancel(fault.ErrSilent) })
 	defer silence.Stop()
 	op := &Call{
-		Method: http.MethodGet, Path: wire.RouteWatch, Wait: 24 * time.Hour, store: w.store, traffic: trafficOf(ctx),
+		Method: http.MethodGet, Path: wire.RouteWatch, Wait: 24 * time.Hour, store: w.store, traffic: traffic.Of(ctx),
 		Query:  url.Values{"prefix": {w.prefix}, "after": {wire.FormatNumber(w.after)}},
 		Header: http.Header{"Accept": {wire.TypeLines}},
 		Sink: func(stream io.Reader) error {
@@ -149,8 +150,8 @@ func (w *watch) readStream(ctx context.Context) error {
 			return lines.Err()
 		},
 	}
-	endpoint, _ := w.client.endpoints.next(op.routing(), w.retries.tried)
-	if !w.client.endpoints.isListed(endpoint) {
+	endpoint, _ := w.client.nodes.Next(op.routing(), w.retries.tried)
+	if !w.client.nodes.IsListed(endpoint) {
 		go func() {
 			if w.client.awaitListed(ctx, w.prefix) {
 				cancel(nil) // the next stream goes back there
@@ -164,17 +165,17 @@ func (w *watch) readStream(ctx context.Context) error {
 	switch {
 	case errors.Is(err, errStopped), errors.Is(err, errExpired):
 		return err
-	case errors.Is(context.Cause(ctx), errSilent):
-		w.live, err = false, errSilent
-		w.client.endpoints.markFaulty(endpoint)
+	case errors.Is(context.Cause(ctx), fault.ErrSilent):
+		w.live, err = false, fault.ErrSilent
+		w.client.nodes.MarkFaulty(endpoint)
 	case ctx.Err() != nil: // no fault of the node
 		w.retries = retryState{}
 		return err
 	}
 	result := w.client.resultOf(endpoint, a, cmp.Or(err, io.EOF))
 	if w.refusal = w.finalRefusal(op, result); w.refusal == nil {
-		w.client.endpoints.switchFrom(endpoint, err)
-		w.noteContact(&UnavailableError{Endpoint: endpoint.url, Err: result.err})
+		w.client.nodes.SwitchFrom(endpoint, err)
+		w.noteContact(&UnavailableError{Endpoint: endpoint.URL, Err: result.err})
 	}
 	return err
 }
@@ -185,7 +186,7 @@ func (w *watch) finalRefusal(op *Call, r tryResult) error {
 		r.rules |= wire.TryLater
 	}
 	var d decision
-	w.retries, d = w.retries.next(op, r, w.client.endpoints.isLast(op.routing(), w.retries.tried, r.endpoint), 1)
+	w.retries, d = w.retries.next(op, r, w.client.nodes.IsLast(op.routing(), w.retries.tried, r.endpoint), 1)
 	if d.step == stepFail && CodeOf(d.cause.err) != "" {
 		return d.cause.err
 	}

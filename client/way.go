@@ -2,19 +2,16 @@ package client
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
+
+	"github.com/fencekv/fencekv/client/internal/fault"
+	"github.com/fencekv/fencekv/client/internal/nodes"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 )
 
-const (
-	// slowAfter is how long a handshake may take, or urgent requests get no response, before a target counts as slow.
-	slowAfter = time.Second
-	// maxLinger is how long a handshake or an urgent request stays under way for the sake of later calls.
-	maxLinger = 20 * time.Second
-)
-
-var errSlow = errors.New("the client still waits for a node that is slow")
+// slowAfter is how long a handshake may take, or urgent requests get no response, before a target counts as slow.
+const slowAfter = time.Second
 
 // wayState is the state of a way's link, or of its HTTP connections. DESIGN.md has the transitions.
 type wayState int
@@ -32,7 +29,7 @@ const (
 // way_link.go has its rules for links, and way_http.go those for plain HTTP.
 type way struct {
 	all      *ways
-	target   target
+	target   nodes.Target
 	reserved bool       // it carries only renewals, see reserved.go
 	losses   *lossiness // shared by both ways to the target
 
@@ -49,7 +46,7 @@ type ways struct {
 	client *Client
 
 	mu            sync.Mutex // guards the fields below; is locked before linkConn.mu
-	to            map[target]wayPair
+	to            map[nodes.Target]wayPair
 	budget        connectionBudget
 	patientBudget connectionBudget
 	allowance     connectionBudget // for lossy targets
@@ -59,14 +56,14 @@ type wayPair struct{ shared, reserved *way }
 
 func newWays(c *Client) *ways {
 	return &ways{
-		client: c, to: map[target]wayPair{},
+		client: c, to: map[nodes.Target]wayPair{},
 		budget: connectionBudget{size: budgetSize}, patientBudget: connectionBudget{size: patientBudgetSize},
 		allowance: connectionBudget{size: quickCopies},
 	}
 }
 
 // at returns the ways to t.
-func (all *ways) at(t target) wayPair {
+func (all *ways) at(t nodes.Target) wayPair {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	pair, known := all.to[t]
@@ -119,11 +116,11 @@ func (w *way) isConnected() bool {
 
 // spend takes a connection from the budget of a kind of traffic, but leaves so many for other uses. It returns
 // nil if there are too few. Locks don't share their budget with following.
-func (w *way) spend(t traffic, leave int) *payment {
-	if t.follows() {
+func (w *way) spend(t traffic.Kind, leave int) *payment {
+	if t.Follows() {
 		return w.all.patientBudget.spend(leave)
 	}
-	if t == urgent && w.losses.isLossy() {
+	if t == traffic.Urgent && w.losses.isLossy() {
 		if paid := w.all.allowance.spend(0); paid != nil {
 			return paid
 		}
@@ -139,7 +136,7 @@ func (w *way) wait(ctx context.Context, deadline time.Time) error {
 	changed := w.changed
 	w.all.mu.Unlock()
 	defer w.all.mu.Lock()
-	return await(ctx, changed, deadline)
+	return fault.Await(ctx, changed, deadline)
 }
 
 func (w *way) notify() {

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/fault"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -44,7 +46,7 @@ func (o *openRequests) refundBefore(began time.Time) {
 }
 
 // beginRequest chooses the pool for a request. It returns errSlow if the budget holds the request back.
-func (w *way) beginRequest(ctx context.Context, t traffic) (*httpRequest, error) {
+func (w *way) beginRequest(ctx context.Context, t traffic.Kind) (*httpRequest, error) {
 	w.all.mu.Lock()
 	defer w.all.mu.Unlock()
 	for w.httpState(t) == wayReplacing && time.Now().Before(w.nextPool.sharedUntil) {
@@ -56,10 +58,10 @@ func (w *way) beginRequest(ctx context.Context, t traffic) (*httpRequest, error)
 	r := &httpRequest{way: w, pool: w.pool, traffic: t, began: time.Now()}
 	if state := w.httpState(t); state == waySilent || state == wayReplacing {
 		if r.pool, r.paid = w.choosePool(t); r.pool == nil {
-			return nil, errSlow
+			return nil, fault.ErrSlow
 		}
 	}
-	if t == urgent && r.paid != nil {
+	if t == traffic.Urgent && r.paid != nil {
 		w.urgent.paid[r] = true
 	}
 	r.pool.usedAt, r.pool.hasSpare = r.began, false
@@ -98,8 +100,8 @@ func (w *way) isCold() bool {
 
 // httpState returns the state for a kind of traffic. Only urgent requests don't wait for a timeout as the sign of
 // silence. It never returns wayClosed or wayOpening, because a pool that works dials by itself.
-func (w *way) httpState(t traffic) wayState {
-	overdue := t == urgent && w.isOverdue()
+func (w *way) httpState(t traffic.Kind) wayState {
+	overdue := t == traffic.Urgent && w.isOverdue()
 	switch {
 	case !overdue && !w.pool.lostCall:
 		return wayWorking
@@ -119,14 +121,14 @@ func (w *way) isOverdue() bool {
 }
 
 // choosePool returns the pool for a request while the way is silent, or nil if the request must not be sent.
-func (w *way) choosePool(t traffic) (*httpPool, *payment) {
+func (w *way) choosePool(t traffic.Kind) (*httpPool, *payment) {
 	for _, p := range []*httpPool{w.nextPool, w.pool} {
 		if p != nil && p.hasSpare {
 			return p, nil
 		}
 	}
 	leave := 0
-	if t == ordinary {
+	if t == traffic.Ordinary {
 		leave = budgetSize / 2 // for locks
 	}
 	if paid := w.spend(t, leave); paid != nil {
@@ -137,7 +139,7 @@ func (w *way) choosePool(t traffic) (*httpPool, *payment) {
 		w.nextPool.sharedUntil = time.Now().Add(minSilence)
 		return w.nextPool, paid
 	}
-	if t == urgent && w.isOverdue() && !w.pool.multiplexed { // it would need a new connection
+	if t == traffic.Urgent && w.isOverdue() && !w.pool.multiplexed { // it would need a new connection
 		return nil, nil
 	}
 	return w.pool, nil
@@ -152,12 +154,12 @@ func (w *way) noteResponse(r *httpRequest, response *http.Response) {
 		p.hasSpare = !response.Close
 		return
 	}
-	if r.traffic == urgent {
+	if r.traffic == traffic.Urgent {
 		w.losses.noteResponse(r.began, false)
 	}
 	if p.answeredAt.Sub(r.began) < slowAfter {
 		r.paid.refund()
-		if r.traffic == urgent {
+		if r.traffic == traffic.Urgent {
 			w.urgent.refundBefore(r.began)
 		}
 	}

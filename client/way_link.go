@@ -5,25 +5,29 @@ import (
 	"errors"
 	"net/http"
 	"time"
+
+	"github.com/fencekv/fencekv/client/internal/fault"
+	"github.com/fencekv/fencekv/client/internal/nodes"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 )
 
 // This file has the rules by which a way opens, keeps and retires links.
 
 // connect returns the link for a call, or errUseHTTP. Calls that need a new one at the same time share it.
-func (w *way) connect(ctx context.Context, token string, t traffic, deadline time.Time) (*linkConn, error) {
+func (w *way) connect(ctx context.Context, token string, t traffic.Kind, deadline time.Time) (*linkConn, error) {
 	identity := w.identity(token)
 	w.all.mu.Lock()
 	defer w.all.mu.Unlock()
 	if !w.link.serves(identity) {
 		if err := ctx.Err(); err != nil {
-			return nil, &tryError{err: blamePause(ctx, err)}
+			return nil, &fault.Error{Err: fault.BlamePause(ctx, err)}
 		}
 		if !w.openLink(identity, t) {
-			return nil, &tryError{err: errSlow}
+			return nil, &fault.Error{Err: fault.ErrSlow}
 		}
 		return w.awaitLink(ctx, w.link, t, deadline)
 	}
-	if t != ordinary && w.link.conn.lostCall.Load() {
+	if t != traffic.Ordinary && w.link.conn.lostCall.Load() {
 		old := w.link
 		w.replaceLink(ctx, t, deadline)
 		if !w.link.serves(identity) {
@@ -39,10 +43,10 @@ func (w *way) currentLink(token string) *linkConn {
 	if c.cfg.PlainHTTP {
 		return nil
 	}
-	identity, store := w.identity(token), c.endpoints.ownStore()
+	identity, store := w.identity(token), c.nodes.Store()
 	w.all.mu.Lock()
 	defer w.all.mu.Unlock()
-	if w.link.serves(identity) && !differentStores(store, w.link.conn.store) {
+	if w.link.serves(identity) && !nodes.DifferentStores(store, w.link.conn.store) {
 		return w.link.conn
 	}
 	return nil
@@ -54,7 +58,7 @@ func (w *way) prepareLink(token string) {
 	w.all.mu.Lock()
 	defer w.all.mu.Unlock()
 	if !w.all.isOpeningLink() {
-		w.openLink(identity, urgent)
+		w.openLink(identity, traffic.Urgent)
 	}
 }
 
@@ -66,7 +70,7 @@ func (w *way) usesHTTP() bool {
 }
 
 // replaceIfSilent opens another link if the current one is silent, and waits for it.
-func (w *way) replaceIfSilent(ctx context.Context, t traffic) {
+func (w *way) replaceIfSilent(ctx context.Context, t traffic.Kind) {
 	w.all.mu.Lock()
 	defer w.all.mu.Unlock()
 	w.replaceLink(ctx, t, time.Now().Add(w.all.client.cfg.openTimeout()))
@@ -81,7 +85,7 @@ func (w *way) dropLink(conn *linkConn) {
 		return
 	}
 	quick := conn.opened.Sub(w.link.began) < slowAfter
-	if quick || w.spend(ordinary, 0) != nil {
+	if quick || w.spend(traffic.Ordinary, 0) != nil {
 		conn.retire()
 	}
 }
@@ -119,7 +123,7 @@ func (w *way) linkState() wayState {
 
 // openLink begins an attempt, unless w.link still stands. It returns false if that needs the budget, and this is
 // used up.
-func (w *way) openLink(identity linkIdentity, t traffic) bool {
+func (w *way) openLink(identity linkIdentity, t traffic.Kind) bool {
 	state, old := w.linkState(), w.link
 	if old != nil && old.identity != identity {
 		state = wayRetired
@@ -148,21 +152,34 @@ func (w *way) openLink(identity linkIdentity, t traffic) bool {
 		}
 		w.leaveCrowd(u)
 	})
-	w.joinCrowd(t)
+	w.link.inCrowd = t.Follows() && !w.overHTTP && w.all.client.nodes.JoinCrowd(w.target)
 	return true
+}
+
+// leaveCrowd ends the wait for u. If the link was slow to open, the calls that have waited get the time of a whole
+// try on it.
+func (w *way) leaveCrowd(u *upgrade) {
+	if !u.inCrowd {
+		return
+	}
+	var rest time.Duration
+	if u.conn != nil && time.Since(u.began) >= slowAfter {
+		rest = w.all.client.cfg.tryTimeout()
+	}
+	w.all.client.nodes.LeaveCrowd(w.target, u.conn != nil, rest)
 }
 
 // isAdditional reports whether a new link is more than that traffic gets for free. Urgent calls open one at a
 // time, and following needs only one at all.
-func (w *way) isAdditional(t traffic) bool {
-	if t.follows() {
+func (w *way) isAdditional(t traffic.Kind) bool {
+	if t.Follows() {
 		for other, pair := range w.all.to {
 			if other != w.target && pair.shared.link.isOpen() {
 				return true
 			}
 		}
 	}
-	return t != ordinary && w.all.isOpeningLink()
+	return t != traffic.Ordinary && w.all.isOpeningLink()
 }
 
 // isOpeningLink reports whether calls wait for a link to any target.
@@ -177,9 +194,9 @@ func (all *ways) isOpeningLink() bool {
 }
 
 // restartIfSlow replaces an attempt for which calls have waited so long that another one may do better.
-func (w *way) restartIfSlow(t traffic) {
+func (w *way) restartIfSlow(t traffic.Kind) {
 	old := w.link
-	if w.overHTTP || time.Since(old.began) <= old.timeout || t.follows() && w.all.client.endpoints.isKept(w.target) {
+	if w.overHTTP || time.Since(old.began) <= old.timeout || t.Follows() && w.all.client.nodes.IsKept(w.target) {
 		return
 	}
 	paid := w.spendOnReplacement(t)
@@ -188,12 +205,12 @@ func (w *way) restartIfSlow(t traffic) {
 	}
 	old.retire()
 	// With the same time, a node that is only slow would never finish.
-	timeout := min(2*old.timeout, w.all.client.cfg.openTimeout()+maxLinger)
+	timeout := min(2*old.timeout, w.all.client.cfg.openTimeout()+traffic.MaxLinger)
 	w.link = w.startUpgrade(old.identity, timeout, paid, func(u *upgrade) { w.refundIfServed(u, paid) })
 }
 
 // awaitLink returns the result of u. If that is late, one call pays for all to use plain HTTP.
-func (w *way) awaitLink(ctx context.Context, u *upgrade, t traffic, deadline time.Time) (*linkConn, error) {
+func (w *way) awaitLink(ctx context.Context, u *upgrade, t traffic.Kind, deadline time.Time) (*linkConn, error) {
 	for u.phase != upgradeEnded {
 		if u.phase == upgradeLate && !w.overHTTP && w.spend(t, 0) != nil {
 			w.overHTTP = true
@@ -203,7 +220,7 @@ func (w *way) awaitLink(ctx context.Context, u *upgrade, t traffic, deadline tim
 			return nil, errUseHTTP
 		}
 		if err := w.wait(ctx, deadline); err != nil {
-			return nil, &tryError{err: u.route.Explain(err)}
+			return nil, &fault.Error{Err: u.route.Explain(err)}
 		}
 	}
 	return u.conn, u.err
@@ -212,7 +229,7 @@ func (w *way) awaitLink(ctx context.Context, u *upgrade, t traffic, deadline tim
 // replaceLink opens another link if the current one is silent, and waits for it. The connection may be lost, or a
 // load balancer may have led it to a frozen node. The old link stays in use until the new one works, because the
 // line may only be slow.
-func (w *way) replaceLink(ctx context.Context, t traffic, deadline time.Time) {
+func (w *way) replaceLink(ctx context.Context, t traffic.Kind, deadline time.Time) {
 	if state := w.linkState(); state != waySilent && state != wayReplacing {
 		return
 	}
@@ -243,8 +260,8 @@ func (w *way) startReplacement(old *upgrade, paid *payment) {
 }
 
 // spendOnReplacement leaves the budget's last connection for other targets, if there are any.
-func (w *way) spendOnReplacement(t traffic) *payment {
-	return w.spend(t, min(len(w.all.client.endpoints.all())-1, 1))
+func (w *way) spendOnReplacement(t traffic.Kind) *payment {
+	return w.spend(t, min(len(w.all.client.nodes.All())-1, 1))
 }
 
 // refundIfServed refunds a replacement on which a node responds to a call quickly. The Upgrade is too little
@@ -267,7 +284,7 @@ func (w *way) refundIfServed(u *upgrade, paid *payment) {
 // link is retired unless the attempt is w.link after that.
 func (w *way) startUpgrade(identity linkIdentity, timeout time.Duration, paid *payment, onEnd func(*upgrade)) *upgrade {
 	u := &upgrade{way: w, identity: identity, began: time.Now(), timeout: timeout}
-	u.ctx, u.cancel = context.WithTimeout(context.Background(), timeout+maxLinger)
+	u.ctx, u.cancel = context.WithTimeout(context.Background(), timeout+traffic.MaxLinger)
 	go func() {
 		defer u.cancel()
 		result := u.run()
@@ -277,7 +294,7 @@ func (w *way) startUpgrade(identity linkIdentity, timeout time.Duration, paid *p
 		if u.phase == upgradeDialing { // it has reached no server
 			paid.refund()
 		} else if dropped && !w.overHTTP {
-			w.all.client.backoff.noteOverload()
+			w.all.client.nodes.Backoff.NoteOverload()
 		}
 		u.phase, u.upgradeResult = upgradeEnded, result
 		onEnd(u)

@@ -1,4 +1,4 @@
-"""The brakes for background traffic. client/traffic.go has the same rules.
+"""The brakes for background traffic. client/DESIGN.md has the rules.
 
 Each new connection costs a node a TLS handshake. So a fleet that answers slowness with new
 connections can keep a cluster down.

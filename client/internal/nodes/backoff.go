@@ -1,4 +1,4 @@
-package client
+package nodes
 
 import (
 	"context"
@@ -8,44 +8,50 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/fencekv/fencekv/client/internal/fault"
+	"github.com/fencekv/fencekv/client/internal/traffic"
 )
 
-// The pause between two patient tries at silent targets doubles from the first of these to the second. Jitter
+// The pause between two patient tries at silent targets doubles from minPatientPause to MaxPatientPause. Jitter
 // shortens it by up to half.
-const minPatientPause, maxPatientPause = time.Second, 5 * time.Second
+const (
+	minPatientPause = time.Second
+	MaxPatientPause = 5 * time.Second
+)
 
-// patientBackoff paces the patient tries at silent targets, because each needs a new connection. A target is
+// Backoff paces the patient tries at silent targets, because each needs a new connection. A target is
 // silent from a patient try that got no response until a node responds there. So the first failover has no pause,
 // and an election is waited out on the connections that exist.
-type patientBackoff struct {
-	endpoints *endpoints
-	active    atomic.Bool // there is a silent target or a pause; spares each response the lock
+type Backoff struct {
+	chooser *Chooser
+	active  atomic.Bool // there is a silent target or a pause; spares each response the lock
 
 	mu        sync.Mutex     // guards the fields below
 	silent    []silentTarget // the one that was tried longest ago is first
 	pause     time.Duration  // the last one, without jitter; 0 after a success
 	jittered  time.Duration
 	until     time.Time // when that ends
-	droppedAt time.Time // see noteOverload
+	droppedAt time.Time // see NoteOverload
 	quiet     context.Context
 	responded context.CancelFunc // ends quiet when a silent target responds
 }
 
 type silentTarget struct {
-	target
-	err *tryError // of its last try
+	Target
+	err *fault.Error // of its last try
 	at  time.Time
 }
 
-func newPatientBackoff(e *endpoints) *patientBackoff {
-	b := &patientBackoff{endpoints: e}
+func newBackoff(c *Chooser) *Backoff {
+	b := &Backoff{chooser: c}
 	b.quiet, b.responded = context.WithCancel(context.Background())
 	return b
 }
 
-// admit returns nil if a patient try may go to t now. Otherwise the try fails like the last one there, unsent.
+// Admit returns nil if a patient try may go to t now. Otherwise the try fails like the last one there, unsent.
 // The silent targets take turns.
-func (b *patientBackoff) admit(t target) error {
+func (b *Backoff) Admit(t Target) error {
 	if !b.active.Load() {
 		return nil
 	}
@@ -53,23 +59,23 @@ func (b *patientBackoff) admit(t target) error {
 	defer b.mu.Unlock()
 	b.forgetRemoved()
 	i := b.index(t)
-	if i < 0 || b.endpoints.isKept(t) { // that one needs no further dial
+	if i < 0 || b.chooser.IsKept(t) { // that one needs no further dial
 		return nil
 	}
 	last := b.silent[i]
 	if i > 0 || time.Now().Before(b.until) {
-		return &tryError{err: last.err.err, final: last.err.final}
+		return &fault.Error{Err: last.err.Err, Final: last.err.Final}
 	}
 	b.silent = append(b.silent[1:], last)
-	b.pause = min(max(2*b.pause, minPatientPause), maxPatientPause)
+	b.pause = min(max(2*b.pause, minPatientPause), MaxPatientPause)
 	b.jittered = b.pause - rand.N(b.pause/2)
 	b.until = time.Now().Add(b.jittered)
 	return nil
 }
 
-// noteSilence notes a patient try that has got no response.
-func (b *patientBackoff) noteSilence(t target, err error) {
-	unanswered, ok := errors.AsType[*tryError](err)
+// NoteSilence notes a patient try that has got no response.
+func (b *Backoff) NoteSilence(t Target, err error) {
+	unanswered, ok := errors.AsType[*fault.Error](err)
 	if !ok {
 		return
 	}
@@ -82,8 +88,8 @@ func (b *patientBackoff) noteSilence(t target, err error) {
 	b.active.Store(true)
 }
 
-// noteResponse notes that a node has responded at t, to any call. served is false if it is busy or has no leader.
-func (b *patientBackoff) noteResponse(t target, served bool) {
+// NoteResponse notes that a node has responded at t, to any call. served is false if it is busy or has no leader.
+func (b *Backoff) NoteResponse(t Target, served bool) {
 	if !b.active.Load() {
 		return
 	}
@@ -97,44 +103,44 @@ func (b *patientBackoff) noteResponse(t target, served bool) {
 	if !wasSilent {
 		return
 	}
-	if current := b.endpoints.currentListed(); b.index(current) >= 0 { // tries that were skipped have moved on
-		b.endpoints.replaceCurrent(current, t)
+	if current := b.chooser.Current(); b.index(current) >= 0 { // tries that were skipped have moved on
+		b.chooser.replaceCurrent(current, t)
 	}
 	b.responded()
 	b.quiet, b.responded = context.WithCancel(context.Background())
 }
 
-// noteOverload notes that a node has dropped a handshake after a long wait. If that keeps happening, a large fleet
+// NoteOverload notes that a node has dropped a handshake after a long wait. If that keeps happening, a large fleet
 // sends more of them than the nodes can serve.
-func (b *patientBackoff) noteOverload() {
+func (b *Backoff) NoteOverload() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if time.Since(b.droppedAt) < maxLinger {
-		b.until = time.Now().Add(maxPatientPause + rand.N(maxPatientPause))
+	if time.Since(b.droppedAt) < traffic.MaxLinger {
+		b.until = time.Now().Add(MaxPatientPause + rand.N(MaxPatientPause))
 	}
 	b.droppedAt = time.Now()
 }
 
 // isAnotherDown reports whether another target than t has lately closed or refused a connection.
-func (b *patientBackoff) isAnotherDown(t target) bool {
+func (b *Backoff) isAnotherDown(t Target) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.ContainsFunc(b.silent, func(s silentTarget) bool {
-		timedOut := errors.Is(s.err, context.DeadlineExceeded) || errors.Is(s.err, errSilent)
-		return s.target != t && !timedOut && time.Since(s.at) < maxLinger
+		timedOut := errors.Is(s.err, context.DeadlineExceeded) || errors.Is(s.err, fault.ErrSilent)
+		return s.Target != t && !timedOut && time.Since(s.at) < traffic.MaxLinger
 	})
 }
 
-// allSilent reports whether no target is known to respond.
-func (b *patientBackoff) allSilent() bool {
+// AllSilent reports whether no target is known to respond.
+func (b *Backoff) AllSilent() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.allSilentLocked()
 }
 
-// beginPause returns a context that ends when a patient loop should try again. That is after usual, unless all
+// BeginPause returns a context that ends when a patient loop should try again. That is after usual, unless all
 // targets are silent. Then it is at the end of the backoff, or as soon as a node responds to another call.
-func (b *patientBackoff) beginPause(ctx context.Context, usual time.Duration) (context.Context, context.CancelFunc) {
+func (b *Backoff) BeginPause(ctx context.Context, usual time.Duration) (context.Context, context.CancelFunc) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.allSilentLocked() {
@@ -149,30 +155,30 @@ func (b *patientBackoff) beginPause(ctx context.Context, usual time.Duration) (c
 	}
 }
 
-// wait makes such a pause.
-func (b *patientBackoff) wait(ctx context.Context, usual time.Duration) {
-	paused, cancel := b.beginPause(ctx, usual)
+// Wait blocks for the pause of BeginPause.
+func (b *Backoff) Wait(ctx context.Context, usual time.Duration) {
+	paused, cancel := b.BeginPause(ctx, usual)
 	defer cancel()
 	<-paused.Done()
 }
 
 // The callers of the methods below hold b.mu.
 
-func (b *patientBackoff) allSilentLocked() bool {
-	return !slices.ContainsFunc(b.endpoints.followable(), func(t target) bool { return b.index(t) < 0 })
+func (b *Backoff) allSilentLocked() bool {
+	return !slices.ContainsFunc(b.chooser.followable(), func(t Target) bool { return b.index(t) < 0 })
 }
 
 // forgetRemoved forgets the targets that calls no longer go to. They would never take their turn.
-func (b *patientBackoff) forgetRemoved() {
-	targets := b.endpoints.followable()
-	b.silent = slices.DeleteFunc(b.silent, func(s silentTarget) bool { return !slices.Contains(targets, s.target) })
+func (b *Backoff) forgetRemoved() {
+	targets := b.chooser.followable()
+	b.silent = slices.DeleteFunc(b.silent, func(s silentTarget) bool { return !slices.Contains(targets, s.Target) })
 }
 
-func (b *patientBackoff) index(t target) int {
-	return slices.IndexFunc(b.silent, func(s silentTarget) bool { return s.target == t })
+func (b *Backoff) index(t Target) int {
+	return slices.IndexFunc(b.silent, func(s silentTarget) bool { return s.Target == t })
 }
 
-func (b *patientBackoff) remove(t target) (found bool) {
+func (b *Backoff) remove(t Target) (found bool) {
 	i := b.index(t)
 	if i >= 0 {
 		b.silent = slices.Delete(b.silent, i, i+1)
