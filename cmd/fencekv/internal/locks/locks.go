@@ -27,11 +27,11 @@ func LocksCommand(a *cli.App) *cobra.Command {
 
 func locksListCommand(a *cli.App) *cobra.Command {
 	var limit int
-	var stale, asJobs bool
+	var stale, asJobs, alsoFree bool
 	cmd := &cobra.Command{
 		Use:               "ls [PREFIX]",
 		Short:             "List the locks that are held",
-		Example:           "  fencekv locks ls jobs/\n  fencekv locks ls --jobs",
+		Example:           "  fencekv locks ls jobs/\n  fencekv locks ls --all orders/\n  fencekv locks ls --jobs",
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -44,6 +44,9 @@ func locksListCommand(a *cli.App) *cobra.Command {
 			}
 			all := wire.Locks{Locks: []wire.Lock{}}
 			err = cli.ListPages(cmd.Context(), c, limit, stale, func(ctx context.Context, options []client.ReadOption) (string, int, error) {
+				if alsoFree {
+					options = append(options, client.AlsoFree())
+				}
 				page, err := c.Locks(ctx, append(args, "")[0], options...)
 				if err != nil {
 					return "", 0, err
@@ -58,8 +61,10 @@ func locksListCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	cmd.Flags().IntVar(&limit, "limit", 0, "`number` of locks to show at most; 0 for all")
+	cmd.Flags().BoolVar(&alsoFree, "all", false, "also list the fences of locks that nobody holds, and names marked with require")
 	cmd.Flags().BoolVar(&asJobs, "jobs", false, "list the jobs of lock --once-per and --run instead, with their last success")
 	cmd.Flags().BoolVar(&stale, "stale", false, "read what one node has, without asking the others")
+	cmd.MarkFlagsMutuallyExclusive("all", "jobs")
 	return cmd
 }
 
