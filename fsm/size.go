@@ -16,9 +16,28 @@ package fsm
 func (s *Settings) deletedShare() int64 { return s.MaxSize / 8 }
 func (s *Settings) recordShare() int64  { return s.MaxSize / 8 }
 
+// Sizes are the bytes that count towards Settings.MaxSize, by what uses them.
+type Sizes struct {
+	Keys     int64 // with their lifetimes and Entry.Earlier
+	Retained int64 // values and deleted keys that only a retention keeps
+	Fences   int64 // with their locks, and the resources marked by a Require
+	Waiters  int64 // with the keys and slots that acquires have asked for
+}
+
+// Sizes divides Counts.Bytes, in constant time.
+func (s *State) Sizes() Sizes {
+	return Sizes{
+		Keys:     s.entryBytes + s.lifetimeBytes,
+		Retained: s.retainedBytes,
+		Fences:   s.fenceBytes,
+		Waiters:  s.waiterBytes + s.leaseKeys.bytes + s.slotChoices.bytes,
+	}
+}
+
 // size returns what counts towards Settings.MaxSize.
 func (s *State) size() int64 {
-	return s.entryBytes + s.retainedBytes + s.fenceBytes + s.waiterBytes + s.leaseKeys.bytes + s.slotChoices.bytes + s.lifetimeBytes
+	parts := s.Sizes()
+	return parts.Keys + parts.Retained + parts.Fences + parts.Waiters
 }
 
 // lockSizeLimit returns how large the store may get with a lock on resource.

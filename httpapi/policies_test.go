@@ -89,6 +89,9 @@ func TestQuotaOfLocks(t *testing.T) {
 	s.acquire("app/a", "w", "")
 	refusal := s.do("POST", "/v1/acquire/app/b", `{"holder":"w","ttlMs":1000}`).fails(wire.CodeLimitExceeded)
 	equal(t, "refusal", "app/ quota_lock_bytes 700", fmt.Sprint(refusal.Key, " ", refusal.Limit, " ", refusal.Bound))
+	if !strings.Contains(refusal.Detail, "fences") || !strings.Contains(refusal.Detail, "fencekv locks ls --all") {
+		t.Errorf("the refusal does not say how to find the fences: %q", refusal.Detail)
+	}
 	p := decode[wire.Policies](s.do("GET", "/v1/policies", "")).Policies[0]
 	if p.MaxLockBytes != 700 || p.LockBytes < 700 {
 		t.Errorf("locks use %d of %d bytes, want all of 700", p.LockBytes, p.MaxLockBytes)

@@ -40,6 +40,7 @@ func TestStatus(t *testing.T) {
 		Level: 1, KnownLevel: fsm.KnownLevel(), AuditLog: new(false), Encrypted: new(false),
 		Name: "n1", ServerID: "n1-1", ClusterID: "c1", Role: "leader", Build: "test", Term: 1,
 		LeaderName: "n1", LeaderAddress: "http://n1.example:8700", Revision: 1, Token: 1,
+		Sizes:         &wire.Sizes{Fences: status.Counts.Bytes},
 		RequestWindow: 600_000, ClockMs: 1_000, Settings: wire.Settings{
 			RequestRetentionMs: want.RequestRetentionMs, MaxRequests: want.MaxRequests, History: want.History, MaxValue: want.MaxValue, MaxSize: want.MaxSize,
 		},

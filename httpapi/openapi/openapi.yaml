@@ -4912,6 +4912,7 @@ components:
             which count less.
         clockMs: {type: integer, format: int64, description: The cluster's own clock.}
         counts: {$ref: '#/components/schemas/Counts'}
+        sizes: {$ref: '#/components/schemas/Sizes'}
         settings: {$ref: '#/components/schemas/Settings'}
         limits: {$ref: '#/components/schemas/Limits'}
         freeSpace:
@@ -4994,6 +4995,16 @@ components:
         events: {type: integer, format: int64}
         bytes: {type: integer, format: int64}
         requestBytes: {type: integer, format: int64}
+
+    Sizes:
+      description: What uses the `bytes` of `counts`. It is absent before 0.9.0.
+      type: object
+      required: [keys, retained, fences, waiters]
+      properties:
+        keys: {type: integer, format: int64, description: Keys with their TTLs and the few earlier values that every key has.}
+        retained: {type: integer, format: int64, description: Values and deleted keys that only a retention keeps.}
+        fences: {type: integer, format: int64, description: 'Fences, the locks that are held, and the marks of `require`.'}
+        waiters: {type: integer, format: int64, description: 'Waiters, and the values and slots that acquires have asked for.'}
 
     Settings:
       description: The limits that the operator chose for the cluster. Sizes are in bytes.

@@ -57,6 +57,7 @@ type Status struct {
 	RequestWindow int64    `json:"requestWindowMs"` // for how long the resend of a new request does not run again
 	ClockMs       int64    `json:"clockMs"`
 	Counts        Counts   `json:"counts"`
+	Sizes         *Sizes   `json:"sizes,omitempty"` // nil before 0.9.0
 	Settings      Settings `json:"settings"`
 	Limits        Limits   `json:"limits"`
 	FreeSpace     uint64   `json:"freeSpace"`   // bytes for the data directory; 0 if the node does not check
@@ -180,6 +181,14 @@ type Counts struct {
 
 	Bytes        int64 `json:"bytes"`        // limited by maxSize
 	RequestBytes int64 `json:"requestBytes"` // of request records, which have their own limit
+}
+
+// Sizes divides Counts.Bytes by what uses them.
+type Sizes struct {
+	Keys     int64 `json:"keys"`     // with their TTLs and the few earlier values that every key has
+	Retained int64 `json:"retained"` // values and deleted keys that only a retention keeps
+	Fences   int64 `json:"fences"`   // with the locks that are held, and the marks of require
+	Waiters  int64 `json:"waiters"`  // with the values and slots that acquires have asked for
 }
 
 // Settings are the limits that the operator chose for the whole cluster.

@@ -97,3 +97,17 @@ func checkTrafficFigures(p *tab) {
 		p.t.Errorf("rate, median and 99th percentile are %q, want %q", got, want)
 	}
 }
+
+// If this fails, an operator deletes keys although that frees no space.
+func TestNearlyFullStore(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t, 1, "--max-size", "32MiB").Nodes[0]
+	awaitLevel2(t, n)
+	harness.Decode[wire.Changed](t, n.Send(t, "PUT", "/v1/policies/app/", nil, map[string]int64{"retentionMs": 86_400_000}))
+	n.Acquire(t, "jobs/report", nil, wire.Acquire{Holder: "worker-1", TTLMs: 600_000})
+	for i := range 110 {
+		n.Put(t, "app/large", fmt.Sprintf("%0*d", 250_000, i), nil)
+	}
+	p := open(t, n.URL+"/ui/#/cluster")
+	p.see("The store is nearly full. Retained values take the most space. It has 1 key and 1 fence.")
+}

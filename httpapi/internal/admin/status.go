@@ -104,6 +104,7 @@ func (h *Health) fullStatus(state *fsm.State) *wire.Status {
 			Waiters: counts.Waiters, Requests: counts.Requests, Events: counts.Events,
 			Bytes: counts.Bytes, RequestBytes: counts.RequestBytes,
 		},
+		Sizes: new(wire.Sizes(state.Sizes())),
 		Settings: wire.Settings{
 			RequestRetentionMs: settings.RequestRetentionMs, MaxRequests: settings.MaxRequests,
 			History: settings.History, MaxValue: settings.MaxValue, MaxSize: settings.MaxSize,

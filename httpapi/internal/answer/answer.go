@@ -166,13 +166,13 @@ func (a *Sender) SendDecision(w http.ResponseWriter, c *call.Call, d *fsm.Decisi
 		header[wire.HeaderOutcome] = call.Outcomes[wire.Replayed]
 	case d.Limit == fsm.LimitRequests:
 		a.gate.NoteThrottled(c.Who.Principal, "rate", 0)
-		return problem.OfRefusal(d)
+		return a.Explain(d)
 	case d.Horizon != 0: // an earlier copy of the request may have taken effect
 		header[wire.HeaderOutcome] = call.Outcomes[wire.Unknown]
-		return problem.OfRefusal(d)
+		return a.Explain(d)
 	default:
 		header[wire.HeaderOutcome] = call.Outcomes[wire.Refused]
-		return a.withRollout(c, d, problem.OfRefusal(d))
+		return a.withRollout(c, d, a.Explain(d))
 	}
 	a.Audit.AddDecision(c, d)
 	header[wire.HeaderReplayed] = call.Booleans[replayed]
@@ -193,6 +193,16 @@ func (a *Sender) SendDecision(w http.ResponseWriter, c *call.Call, d *fsm.Decisi
 	addDeprecatedToReport(header, body, c, d)
 	call.SendJSON(w, call.TypeJSON, status, body)
 	return nil
+}
+
+// Explain returns the problem that a refusal of the store means to the caller.
+func (a *Sender) Explain(d *fsm.Decision) *problem.Problem {
+	var sizes fsm.Sizes
+	if d.Limit == fsm.LimitSize { // only then, because a look at the state slows down the next write
+		state, _ := a.node.Stale()
+		sizes = state.Sizes()
+	}
+	return problem.OfRefusal(d, sizes)
 }
 
 // withRollout adds to a refusal that the lock belongs to a rollout, if the caller may read its prefix.

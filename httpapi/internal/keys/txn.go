@@ -97,7 +97,7 @@ func (h *Handlers) checkTxn(w http.ResponseWriter, c *call.Call, txn *fsm.Txn, t
 	}
 	if undo && len(refusals) == 0 {
 		if refusal := state.RefusesUndo(request, txn); refusal != nil {
-			refusals = append(refusals, *h.Answers.ProblemBody(problem.OfRefusal(refusal)))
+			refusals = append(refusals, *h.Answers.ProblemBody(problem.OfRefusal(refusal, state.Sizes())))
 		}
 	}
 	response := &wire.Refusals{DryRun: true, Refusals: refusals, Kinds: kinds, Read: read}
@@ -144,9 +144,9 @@ func (h *Handlers) findRefusals(c *call.Call, state *fsm.State, request fsm.Requ
 	for refusal := range state.RefusalsOfPart(request, txn, trial) {
 		view.HideForeign(refusal, state, c.Who)
 		if refusal.Token != 0 {
-			ofToken = append(ofToken, problem.OfRefusal(refusal))
+			ofToken = append(ofToken, problem.OfRefusal(refusal, state.Sizes()))
 		} else if refusal.Code != fsm.SchemaChanged { // which only says that the loop above has ended early
-			others = append(others, problem.OfRefusal(refusal))
+			others = append(others, problem.OfRefusal(refusal, state.Sizes()))
 		}
 		if len(others) == maxTxnRefusals {
 			break

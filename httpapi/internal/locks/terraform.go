@@ -308,17 +308,17 @@ func (t *TerraformCall) explain(err error) error {
 		}
 	}
 	if late, ok := errors.AsType[*terraform.LateError](err); ok {
-		return lateStateProblem(late)
+		return t.lateStateProblem(late)
 	}
 	if refused, ok := errors.AsType[*terraform.RefusedError](err); ok {
-		return problem.OfRefusal(&refused.Decision)
+		return t.h.Answers.Explain(&refused.Decision)
 	}
 	return err
 }
 
 // lateStateProblem explains why a run may not write. Its status is always 409.
-func lateStateProblem(late *terraform.LateError) *problem.Problem {
-	p := problem.OfRefusal(&late.Refusal)
+func (t *TerraformCall) lateStateProblem(late *terraform.LateError) *problem.Problem {
+	p := t.h.Answers.Explain(&late.Refusal)
 	if p.Code != wire.CodeStaleOwner && p.Code != wire.CodeTokenRetired {
 		p = &problem.Problem{Code: wire.CodeNotHolder, Detail: "the state has no lock with this ID. It has ended long ago, or never existed"}
 	}

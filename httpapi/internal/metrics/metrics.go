@@ -200,7 +200,7 @@ func gauges() []gauge {
 		newGauge("request_hashes", "Requests whose record has gone before the end of their window.", func(s sample) float64 { return float64(s.state.RequestHashCount()) }),
 		newGauge("request_window_seconds", "For how long the resend of a new request does not run again.", func(s sample) float64 { return s.window }),
 		newGauge("size_bytes", "Size of the store, as limited by size_limit_bytes.", func(s sample) float64 { return float64(s.counts.Bytes) }),
-		newGauge("size_limit_bytes", "Size at which the store refuses writes that make it grow (--max-size). Raise it or delete keys before size_bytes reaches 80 % of it.", func(s sample) float64 { return float64(s.state.Settings().MaxSize) }),
+		newGauge("size_limit_bytes", "Size at which the store refuses writes that make it grow (--max-size). Act before size_bytes reaches 80 % of it. From then on, fencekv doctor says whether keys, retained values, fences or waiters fill the store.", func(s sample) float64 { return float64(s.state.Settings().MaxSize) }),
 		newGauge("raft_term", "Raft term.", func(s sample) float64 { return float64(s.term) }),
 		newGauge("raft_applied_index", "Newest log entry applied here.", func(s sample) float64 { return float64(s.applied) }),
 		newGauge("raft_commit_index", "Newest log entry known to be committed.", func(s sample) float64 { return float64(s.commit) }),

@@ -11,9 +11,9 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// OfRefusal returns the problem that explains a refusal of the store.
-func OfRefusal(d *fsm.Decision) *Problem {
-	p := &Problem{Code: wire.Code(d.Code), Detail: explain(d), Facts: view.Facts(d), Unknown: d.Horizon != 0}
+// OfRefusal returns the problem that explains a refusal of the store. Only a full store needs sizes.
+func OfRefusal(d *fsm.Decision, sizes fsm.Sizes) *Problem {
+	p := &Problem{Code: wire.Code(d.Code), Detail: explain(d, sizes), Facts: view.Facts(d), Unknown: d.Horizon != 0}
 	if d.Limit == fsm.LimitRequests { // unlike other limits, it passes by itself, so clients should retry
 		p.Code, p.RetryAfter = wire.CodeTooManyRequests, time.Second
 	}
@@ -29,8 +29,8 @@ func OfRefusal(d *fsm.Decision) *Problem {
 
 // explain says why the store refused an operation. It returns "" if the text of the code
 // says it all.
-func explain(d *fsm.Decision) string {
-	text := refusalReason(d)
+func explain(d *fsm.Decision, sizes fsm.Sizes) string {
+	text := refusalReason(d, sizes)
 	switch {
 	case text == "":
 	case d.Applied != nil:
@@ -41,7 +41,7 @@ func explain(d *fsm.Decision) string {
 	return text
 }
 
-func refusalReason(d *fsm.Decision) string {
+func refusalReason(d *fsm.Decision, sizes fsm.Sizes) string {
 	subject := d.Resource
 	if d.Key != "" {
 		subject = d.Key
@@ -99,15 +99,15 @@ func refusalReason(d *fsm.Decision) string {
 		case fsm.LimitRequests:
 			return fmt.Sprintf("the store remembers %d requests, and most are from this principal. Wait as long as Retry-After says, or have an administrator raise --max-requests or set its limit \"rate\"", d.Bound)
 		case fsm.LimitSize:
-			return fmt.Sprintf("the store is full. Its size is limited to %d bytes. Delete keys, or raise --max-size; under a retention, shorten that instead of deleting", d.Bound)
+			return fullStoreReason(d, sizes)
 		case fsm.LimitQuotaKeys:
 			return fmt.Sprintf("%q has a quota of %d keys. Delete keys, or have an administrator raise it", subject, d.Bound)
 		case fsm.LimitQuotaBytes:
 			return fmt.Sprintf("%q has a quota of %d bytes, history included. Delete keys, or have an administrator raise it or shorten the retention", subject, d.Bound)
 		case fsm.LimitQuotaRolloutBytes:
-			return fmt.Sprintf("keys and locks under %q would exceed their quota of %d bytes. Delete some, or have an administrator raise --max-bytes of %q above this quota", wire.RolloutPrefix+subject, d.Bound, subject)
+			return fmt.Sprintf("reports, locks and fences under %q would exceed their quota of %d bytes. Stop consumers that you don't need, or have an administrator raise --max-bytes of %q above this quota", wire.RolloutPrefix+subject, d.Bound, subject)
 		case fsm.LimitQuotaLockBytes:
-			return fmt.Sprintf("locks under %q have used up their quota of %d bytes. A name counts while it has a key, and for 10 minutes after a release or a day after an expiry. Use the same names again and wait for no lock with a value, or have an administrator raise --max-bytes above this quota", subject, d.Bound)
+			return fmt.Sprintf("locks and fences under %q have used up their quota of %d bytes. fencekv locks ls --all lists them. %s. Waiters and the TTLs of keys count too. Use the same names again and wait for no lock with a value, or have an administrator raise --max-bytes above this quota", subject, d.Bound, fenceLifetime)
 		case "value":
 			return fmt.Sprintf("the value of %q is longer than %d bytes. Store large data elsewhere, or raise --max-value", subject, d.Bound)
 		}

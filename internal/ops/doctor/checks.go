@@ -87,19 +87,6 @@ func checkDiskSpace(c *Check, f *facts) string {
 	return fmt.Sprintf("Every node has at least %s free.", size(least))
 }
 
-func checkSize(c *Check, f *facts) string {
-	if len(f.seen) == 0 {
-		return ""
-	}
-	s := slices.MaxFunc(f.seen, func(a, b node) int { return cmp.Compare(a.Status.AppliedIndex, b.Status.AppliedIndex) }).Status
-	text := fmt.Sprintf("The store holds %s of %s.", size(s.Counts.Bytes), size(s.Settings.MaxSize))
-	if used := float64(s.Counts.Bytes) / float64(s.Settings.MaxSize); used > 0.8 {
-		c.add(failIf(used > 0.95), "Delete keys, or raise --max-size on every node.", "%s", text)
-		f.needs(shrinkStore, wholeStore)
-	}
-	return text
-}
-
 func checkClock(c *Check, f *facts) string {
 	const advice = "Check the time service (NTP) there. Locks are safe, but secrets and certificates expire by this clock."
 	// The clock in the middle counts as right. That of this machine breaks a tie.

@@ -190,8 +190,13 @@ func TestSicknessIsNoRefusal(t *testing.T) {
 }
 
 func measures(lines ...string) func(*node) {
-	const types = "# TYPE fencekv_change_state gauge\n# TYPE fencekv_consumers gauge\n# TYPE fencekv_prefix_keys gauge\n# TYPE fencekv_prefix_keys_limit gauge\n" +
-		"# TYPE fencekv_job_problem gauge\n# TYPE fencekv_refusal_causes gauge\n# TYPE fencekv_sickness_causes gauge\n"
+	var types string
+	for _, line := range lines {
+		name := line[:strings.IndexAny(line, "{ ")]
+		if declaration := "# TYPE fencekv_" + name + " gauge\n"; !strings.Contains(types, declaration) {
+			types += declaration
+		}
+	}
 	return func(n *node) {
 		n.series = parseSeries([]byte(types + "fencekv_" + strings.Join(lines, "\nfencekv_") + "\n"))
 	}

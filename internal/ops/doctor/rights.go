@@ -24,10 +24,12 @@ var (
 	showRollout  = step{"`fencekv rollout status`", fsm.RightRead}
 	listJobs     = step{"Listing these jobs", fsm.RightRead}
 	changeJob    = step{"Running a job or deleting its record", fsm.RightRead | fsm.RightWrite | fsm.RightLock}
+	listLocks    = step{"Listing locks and fences", fsm.RightRead}
 	revokeLock   = step{"`fencekv locks revoke`", fsm.RightAdmin}
 	deleteKeys   = step{"Deleting keys", fsm.RightWrite}
 	shrinkStore  = step{"Deleting keys in every tree", fsm.RightWrite}
 	setRetention = step{"Changing the retention", fsm.RightAdmin}
+	addQuota     = step{"Setting a quota", fsm.RightAdmin}
 	setQuota     = step{"Raising the quota", fsm.RightAdmin}
 	showAccess   = step{"Seeing credentials and issuers", fsm.RightAudit}
 	changeAccess = step{"Changing principals, secrets or issuers", fsm.RightAccess}

@@ -50,7 +50,11 @@ func TestAdviceNamesMissingRights(t *testing.T) {
 		{`read right on "s/".`, measures(`job_problem{lock="s/job",problem="overdue"} 1`)},
 		{`admin right on "s/".`, measures(`job_problem{lock="s/",problem="overrun"} 1`)},
 		{"\nRaising the quota needs the admin right on the whole store.", measures(`prefix_keys{prefix="cfg/"} 5`, `prefix_keys_limit{prefix="cfg/"} 5`)},
-		{"write right", func(n *node) { n.Status.Counts.Bytes = 99 }},
+		{"write right", filled(wire.Counts{Keys: 1}, nil)},
+		{"Setting a quota needs the admin right", filled(wire.Counts{Fences: 1}, &wire.Sizes{Fences: fullSize})},
+		{"Changing the retention needs the admin right", filled(wire.Counts{}, &wire.Sizes{Retained: fullSize})},
+		{"`fencekv locks revoke` needs the admin right", filled(wire.Counts{Waiters: 1}, &wire.Sizes{Waiters: fullSize})},
+		{`Listing locks and fences needs the read right on "s/".`, measures(`prefix_lock_bytes{prefix="s/"} 5`, `prefix_lock_bytes_limit{prefix="s/"} 5`)},
 		{"members right", func(n *node) { n.Status.Role, n.Status.LogWrites.TypicalUs = "leader", 60_000 }},
 		{"members right", func(n *node) {
 			n.Status.Level, n.Status.KnownLevel = 1, 2

@@ -3,7 +3,6 @@ package doctor
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -52,21 +51,4 @@ func checkChanges(c *Check, f *facts) string {
 		return "These builds don't report on changes."
 	}
 	return "No change is refused or stuck, and no consumer has dropped out."
-}
-
-func checkQuotas(c *Check, f *facts) string {
-	s := newestSeries(c, f)
-	for _, quota := range []struct{ metric, name string }{{"prefix_bytes", "bytes"}, {"prefix_keys", "keys"}, {"prefix_lock_bytes", "locks"}, {"prefix_rollout_bytes", "rollouts"}} {
-		used, limits := s.byPrefix(quota.metric, ""), s.byPrefix(quota.metric+"_limit", "")
-		for _, prefix := range slices.Sorted(maps.Keys(limits)) {
-			if limit := limits[prefix]; limit > 0 && float64(used[prefix]) > 0.8*float64(limit) {
-				c.add(Warn, "Run `fencekv policy ls`. Delete keys, shorten the retention, or raise the quota.",
-					"%q uses %d %% of its quota for %s.", prefix, used[prefix]*100/limit, quota.name)
-				f.needs(deleteKeys, prefix)
-				f.needs(setRetention, prefix)
-				f.needs(setQuota, folderOf(strings.TrimSuffix(prefix, "/")))
-			}
-		}
-	}
-	return "No prefix uses more than 80 % of a quota."
 }

@@ -1,7 +1,11 @@
 // Says in words what the answers of the members mean.
 
+import { plural } from "../../lib/format.js";
+
 const DAY_MS = 86_400_000;
 const LARGE_LAG = 1000; // entries
+
+const PARTS = { keys: "Keys", retained: "Retained values", fences: "Fences", waiters: "Waiters" };
 
 const STATES = {
   ready: { tone: "ok", label: "Ready" },
@@ -51,6 +55,14 @@ export function lagOf(member, members) {
   return lag === 0 && silentMayBeAhead ? undefined : lag;
 }
 
+// contentsOf says what fills the store. Nodes before 0.9.0 report only counts.
+function contentsOf({ counts, sizes }) {
+  const all = `It has ${plural(counts.keys, "key")} and ${plural(counts.fences, "fence")}.`;
+  if (!sizes) return all;
+  const [largest] = Object.keys(PARTS).sort((a, b) => sizes[b] - sizes[a]);
+  return `${PARTS[largest]} take the most space. ${all}`;
+}
+
 // verdictOf sums up the whole cluster, as far as the node that asked can see it.
 export function verdictOf({ members, node }) {
   const voters = members.filter((m) => m.voter);
@@ -58,7 +70,7 @@ export function verdictOf({ members, node }) {
   const problems = members.flatMap((m) => problemsOf(m, members).map((p) => `${m.name} ${p}.`));
   const store = newestStatus(members);
   if (store && store.counts.bytes >= 0.8 * store.settings.maxSize) {
-    problems.push("The store is nearly full. Raise --max-size, or delete keys.");
+    problems.push(`The store is nearly full. ${contentsOf(store)}`);
   }
   if (store?.knownLevel > store?.level && members.every((m) => m.knownLevel > store.level)) {
     problems.push(`Every node supports feature level ${store.knownLevel}, but the cluster still ` +
