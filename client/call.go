@@ -20,6 +20,7 @@ import (
 	"github.com/fencekv/fencekv/client/internal/fault"
 	"github.com/fencekv/fencekv/client/internal/nodes"
 	"github.com/fencekv/fencekv/client/internal/traffic"
+	"github.com/fencekv/fencekv/client/internal/ways"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 	"github.com/fencekv/fencekv/internal/calltrace"
@@ -77,6 +78,8 @@ type Call struct {
 	stay *reportStay
 	// unhurried spares the node the pings during a Wait. Its silence then shows only in other calls, or at the deadline.
 	unhurried bool
+	// reserved sends this try over the HTTP connections for renewals.
+	reserved bool
 	// hedged means that the call renews a Lease, see hedge.go.
 	hedged bool
 	// idSuffix ends each request ID that the client makes for the call, see calltrace.WithIDSuffix.
@@ -166,11 +169,11 @@ func (c *Client) do(ctx context.Context, op Call) (*Answer, error) {
 	if err := op.validate(); err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}
-	if c.plain.limits(&op) {
-		if err := c.plain.begin(ctx, op.deadline, func() int { return c.allowedCalls(ctx, &op) }); err != nil {
+	if c.needsTurn(&op) {
+		if err := c.plain.Begin(ctx, op.deadline, func() int { return c.allowedCalls(ctx, &op) }); err != nil {
 			return nil, op.finalError(c.nextEndpoint().URL, &fault.Error{Err: err}, true, op.resent)
 		}
-		defer c.plain.end()
+		defer c.plain.End()
 	}
 	if op.needsCensus(ctx) {
 		if err := c.chooseCluster(ctx, &op); err != nil {
@@ -205,7 +208,9 @@ func (c *Client) repeat(ctx context.Context, op *Call, s retryState, start time.
 			a.resent = s.inDoubt
 			return a, nil
 		}
-		c.plain.noteRefusal(err)
+		if c.plain != nil && isBusy(err) {
+			c.plain.NoteBusy()
+		}
 		result := c.resultOf(endpoint, a, err)
 		if err != nil && a != nil && a.Status/100 == 2 && !result.rules.Has(wire.TryLater) {
 			return a, err // the call succeeded, but Sink failed
@@ -261,6 +266,27 @@ func (c *Client) pause(ctx context.Context, op *Call, until time.Time, usual tim
 	defer cancel()
 	c.nodes.Backoff.Wait(ctx, usual)
 	return ctx.Err() == nil
+}
+
+// needsTurn reports whether op is limited by c.plain. Renewals and releases are not, nor are calls that may take
+// long, because they would keep the others waiting.
+func (c *Client) needsTurn(op *Call) bool {
+	return c.plain != nil && op.compact != nil && op.compact.Op != link.Renew && op.compact.Op != link.Release
+}
+
+// allowedCalls asks a node how many requests the client's principal may have at once. It returns 0 for the
+// default, or if it gets no answer in a quarter of the time that op has left.
+func (c *Client) allowedCalls(ctx context.Context, op *Call) int {
+	me, err := send[wire.Caller](ctx, c, Call{
+		Method: http.MethodGet, Path: wire.RouteWhoami, deadline: time.Now().Add(time.Until(op.deadline) / 4), stay: op.stay,
+	})
+	switch {
+	case err != nil:
+		return 0
+	case !me.AccessControl:
+		return ways.MaxIdleConnections
+	}
+	return int(min(me.Limits.InFlight, ways.MaxIdleConnections))
 }
 
 // validate finds mistakes that would make sending fail. If they were found later, the failure would

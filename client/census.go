@@ -41,8 +41,8 @@ func (c *Client) chooseCluster(ctx context.Context, op *Call) error {
 // askStore sends no secret, because everybody gets the status. A node that refuses even that can grant
 // no lock, and has no vote.
 func (c *Client) askStore(ctx context.Context, t nodes.Target) nodes.Vote {
-	if conn := c.ways.at(t).shared.currentLink(c.AuthToken()); conn != nil && conn.store != "" { // that saves a handshake
-		return nodes.Vote{Store: conn.store, Node: conn.nodeName()}
+	if conn := c.ways.At(t).Shared.CurrentLink(c.AuthToken()); conn != nil && conn.Store != "" { // that saves a handshake
+		return nodes.Vote{Store: conn.Store, Node: conn.NodeName()}
 	}
 	response, err := c.sendHTTP(ctx, &Call{Method: http.MethodGet, Path: wire.RouteStatus}, t, "")
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/nodes"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
@@ -19,19 +20,31 @@ func newCompact(compact *link.Call) Call {
 	return op
 }
 
+// compactFor returns the compact form in which op can go to a node of store, or nil if there is none.
+func (op *Call) compactFor(store string) *link.Call {
+	compact := op.compact
+	if compact == nil || len(compact.Value) > link.MaxValue || nodes.DifferentStores(op.store, store) {
+		return nil
+	}
+	if compact.RequestID = op.RequestID; op.RequestBase != nil {
+		compact.HasBase, compact.Base = true, *op.RequestBase
+	}
+	return compact
+}
+
 // recycle lets a later call use the memory of a compact answer. Nobody may use a afterwards.
 func (a *Answer) recycle() {
 	if a != nil && a.compact != nil {
-		a.compact.conn.spare.Put(a.compact)
+		a.compact.spare.Put(a.compact)
 	}
 }
 
 // decodeResult fills body with what the JSON of a compact answer would say.
 func decodeResult(a *Answer, body any) {
-	call, r := a.compact.request, &a.compact.result
+	call, r := a.compact.Request, &a.compact.Result
 	receipt := wire.Receipt{
 		Outcome: wire.Applied, RequestID: call.RequestID,
-		Revision: r.Revision, ClockMs: r.ClockMs, At: wire.FormatTime(r.WallMs), Node: a.compact.node.Name,
+		Revision: r.Revision, ClockMs: r.ClockMs, At: wire.FormatTime(r.WallMs), Node: a.compact.Node.Name,
 	}
 	switch body := body.(type) {
 	case *wire.Written:
@@ -49,10 +62,10 @@ func decodeResult(a *Answer, body any) {
 
 // entryOfResult returns the compact answer to a Get.
 func entryOfResult(a *Answer) *Entry {
-	r := &a.compact.result
+	r := &a.compact.Result
 	return &Entry{
-		Key: a.compact.request.Key, Value: r.Value, ContentType: cmp.Or(r.ContentType, wire.TypeBytes),
+		Key: a.compact.Request.Key, Value: r.Value, ContentType: cmp.Or(r.ContentType, wire.TypeBytes),
 		Revision: r.ValueRevision, Version: r.Version, Token: r.Token, MaxToken: r.MaxToken,
-		StoreRevision: r.Revision, Age: time.Duration(r.AgeMs) * time.Millisecond, Node: a.compact.node.Name,
+		StoreRevision: r.Revision, Age: time.Duration(r.AgeMs) * time.Millisecond, Node: a.compact.Node.Name,
 	}
 }

@@ -16,7 +16,11 @@ import (
 	"github.com/fencekv/fencekv/client/internal/fault"
 	"github.com/fencekv/fencekv/client/internal/nodes"
 	"github.com/fencekv/fencekv/client/internal/traffic"
+	"github.com/fencekv/fencekv/client/internal/turns"
+	"github.com/fencekv/fencekv/client/internal/ways"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/certs"
+	"github.com/fencekv/fencekv/internal/sys/lookup"
 )
 
 // DefaultTimeout is used if Config.Timeout is 0.
@@ -90,21 +94,17 @@ type Config struct {
 // Client talks to a cluster. Create it with New. Any number of goroutines may share it.
 type Client struct {
 	cfg        Config
-	http       *http.Client
 	nodes      *nodes.Chooser
-	ways       *ways
-	dialer     *dialer // nil if the caller has set Config.Transport or Config.Dial
+	ways       *ways.Set
 	credential *credential
 	login      *login // nil if the client doesn't log in
 	// wallTime returns what the wall clock showed at t. Tests replace it, because they cannot
 	// suspend the machine.
-	wallTime func(t time.Time) time.Time
-	renewer  renewer
-	plain    *plainCalls
-	dials    dialTurns
-	putting  map[traffic.Kind]*putTurns // of registrations, and of reports
-
-	ownsTransport bool // the caller has not set Config.Transport
+	wallTime   func(t time.Time) time.Time
+	renewer    renewer
+	plain      *turns.Calls                 // nil if the client uses links
+	putting    map[traffic.Kind]*turns.Puts // of registrations, and of reports
+	spareCalls sync.Pool                    // of *linkCall
 
 	mu sync.Mutex // guards the fields below
 
@@ -132,29 +132,26 @@ func New(cfg Config) (*Client, error) {
 		cfg:        cfg,
 		credential: credential,
 		login:      login,
-		putting:    map[traffic.Kind]*putTurns{traffic.Urgent: newPutTurns(), traffic.Patient: newPutTurns()},
-		http: &http.Client{
-			Transport: cfg.Transport,
-			// A redirect would lose the credential or turn a write into a read. fencekv never sends
-			// one.
-			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		},
-		wallTime: func(t time.Time) time.Time { return t.Round(0) }, // drops the monotonic reading
+		putting:    map[traffic.Kind]*turns.Puts{traffic.Urgent: turns.NewPuts(), traffic.Patient: turns.NewPuts()},
+		wallTime:   func(t time.Time) time.Time { return t.Round(0) }, // drops the monotonic reading
+	}
+	c.nodes = nodes.New(nodes.Config{
+		URLs: cfg.Endpoints, Trusts: c.trustedURL, Connect: c.connectToLeader,
+		IsConnected: func(leader nodes.Target) bool { return c.ways.At(leader).IsConnected() },
+	})
+	network := ways.Config{
+		Nodes: c.nodes, URLs: cfg.Endpoints, TryTimeout: cfg.tryTimeout(),
+		Transport: cfg.Transport, Borrowed: !ownsTransport, NewUpgrade: c.newUpgrade,
+	}
+	if isDefault {
+		network.Resolver = lookup.New(net.DefaultResolver.LookupHost)
 	}
 	if cfg.PlainHTTP {
-		c.plain = newPlainCalls()
+		c.plain = turns.NewCalls(ways.MaxIdleConnections)
+	} else {
+		network.LinkTransport = cfg.Transport
 	}
-	c.ownsTransport = ownsTransport
-	c.nodes = nodes.New(nodes.Config{URLs: cfg.Endpoints, Trusts: c.trustedURL, IsConnected: c.isConnectedTo, Connect: c.connectToLeader})
-	c.ways = newWays(c)
-	if isDefault {
-		c.dialer = newDialer(c.nodes, cfg.Endpoints)
-	}
-	for _, endpoint := range cfg.Endpoints {
-		if !isDefault || !hasName(endpoint) {
-			c.nodes.SetAddresses(endpoint, 1)
-		}
-	}
+	c.ways = ways.New(network)
 	return c, nil
 }
 
@@ -187,15 +184,11 @@ func (e plaintextError) Error() string {
 // Close closes idle connections. It does not interrupt calls, and leases are still renewed.
 func (c *Client) Close() {
 	c.nodes.StopConnecting()
-	c.ways.close()
-	c.http.CloseIdleConnections()
+	c.ways.Close()
 }
 
 // tryTimeout returns how long one try may take, apart from waiting for a lock or for changes.
 func (cfg *Config) tryTimeout() time.Duration { return max(cfg.Timeout/3, time.Second) }
-
-// openTimeout returns how long a link may take to open before another attempt may do better.
-func (cfg *Config) openTimeout() time.Duration { return cfg.tryTimeout() + upgradeTimeout }
 
 // normalize checks cfg and fills in the defaults.
 func (cfg *Config) normalize() error {
@@ -235,10 +228,9 @@ func (cfg *Config) normalize() error {
 	cfg.PlainHTTP = cfg.PlainHTTP || cfg.Transport != nil
 	if cfg.Transport == nil {
 		var err error
-		cfg.Transport, err = newTransport(cfg.TLS, cfg.Dial)
+		cfg.Transport, err = ways.NewTransport(certs.Files(cfg.TLS), cfg.Dial)
 		if err == nil && cfg.PlainHTTP {
-			own := currentTransport(cfg.Transport)
-			own.DialContext = coalescing(own.DialContext)
+			ways.Coalesce(cfg.Transport)
 		}
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fencekv/fencekv/client/internal/nodes"
 	"github.com/fencekv/fencekv/client/internal/traffic"
+	"github.com/fencekv/fencekv/client/internal/ways"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/sys/lookup"
 )
@@ -35,7 +36,7 @@ func (c *Client) Leader() string {
 
 // Resolve makes c ask dns instead of DNS.
 func (c *Client) Resolve(dns func(host string) []string) {
-	c.dialer.resolver = lookup.New(func(_ context.Context, host string) ([]string, error) { return dns(host), nil })
+	c.ways.Resolver = lookup.New(func(_ context.Context, host string) ([]string, error) { return dns(host), nil })
 }
 
 // MaxRenewing is how many renewals a client has under way at most.
@@ -45,25 +46,23 @@ const MaxRenewing = maxRenewing
 func (c *Client) DialLinks(dial func(address string) (net.Conn, error)) {
 	connect := func(_ context.Context, _, address string) (net.Conn, error) { return dial(address) }
 	c.cfg.PlainHTTP, c.plain = false, nil
-	c.cfg.Transport = &http.Transport{DialContext: connect, DialTLSContext: connect, TLSClientConfig: &tls.Config{}}
+	c.ways.LinkTransport = &http.Transport{DialContext: connect, DialTLSContext: connect, TLSClientConfig: &tls.Config{}}
 }
 
 // DelayLinkTimers lets the links of c see their deadlines only after d, as if the process were paused.
 func (c *Client) DelayLinkTimers(d time.Duration) {
-	c.ways.mu.Lock()
-	defer c.ways.mu.Unlock()
-	for _, ways := range c.ways.to {
-		if u := ways.shared.link; u != nil {
-			u.conn.expirer.Reset(d)
+	for _, t := range c.nodes.All() {
+		if conn := c.ways.At(t).Shared.CurrentLink(c.AuthToken()); conn != nil {
+			conn.DelayDeadlines(d)
 		}
 	}
 }
 
 // UseNetwork replaces TCP and DNS below a client with the default transport.
 func (c *Client) UseNetwork(dial lookup.DialFunc, dns lookup.Func) {
-	transport := currentTransport(c.cfg.Transport)
+	transport := ways.CurrentTransport(c.cfg.Transport)
 	transport.DialContext, transport.Proxy = dial, nil
-	c.dialer.resolver = lookup.New(dns)
+	c.ways.Resolver = lookup.New(dns)
 }
 
 // Traffic is the kind of a call.

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client/internal/fault"
+	"github.com/fencekv/fencekv/client/internal/links"
 	"github.com/fencekv/fencekv/client/internal/nodes"
 	"github.com/fencekv/fencekv/client/internal/traffic"
+	"github.com/fencekv/fencekv/client/internal/ways"
 )
 
 // This file has the rule for a renewal that gets no prompt response. Its node may be frozen, or forward to
@@ -17,7 +19,7 @@ import (
 //  1. After each hedgeAfter, one more node gets a copy.
 //  2. A node whose copy has failed gets the next one after a short pause.
 //  3. A node that stays silent for repeatAfter gets another one, over a new connection if the budget has one.
-//  4. At a lossy target, the first copies follow each other quickly, see way_lossy.go.
+//  4. At a lossy target, the first copies follow each other quickly, see ways.Pair.IsLossy.
 //
 // The first copy that the store decides on counts, and later calls go to its node. test/clients/contract
 // holds every client to this.
@@ -35,8 +37,8 @@ func (l *Lease) repeatAfter(node nodes.Target, tries int) time.Duration {
 		return reportHedgeAfter * time.Duration(len(l.client.nodes.All()))
 	}
 	usual := max(l.ttl/6, 250*time.Millisecond)
-	if tries <= quickCopies && l.client.ways.at(node).shared.losses.isLossy() {
-		return min(usual, quickCopyAfter)
+	if tries <= ways.QuickCopies && l.client.ways.At(node).IsLossy() {
+		return min(usual, ways.QuickCopyAfter)
 	}
 	return usual
 }
@@ -52,7 +54,7 @@ type renewalCopy struct {
 //
 // conn is the link of first, or nil. While that answers earlier renewals, its node is only busy, and copies would
 // add to the load.
-func (l *Lease) hedge(ctx context.Context, node nodes.Target, conn *linkConn, sent time.Time, first func() error) error {
+func (l *Lease) hedge(ctx context.Context, node nodes.Target, conn *links.Conn, sent time.Time, first func() error) error {
 	type ending struct {
 		*renewalCopy
 		err error
@@ -98,7 +100,7 @@ func (l *Lease) hedge(ctx context.Context, node nodes.Target, conn *linkConn, se
 			index := slices.Index(open, e.renewalCopy)
 			if e.err == nil && l.traffic == traffic.Urgent {
 				overtook := slices.ContainsFunc(open[:index], func(c *renewalCopy) bool { return c.node == e.node })
-				l.client.ways.at(e.node).shared.losses.noteResponse(e.sent, overtook)
+				l.client.ways.At(e.node).NoteRenewal(e.sent, overtook)
 			}
 			open = slices.Delete(open, index, index+1)
 			if e.err == nil || leaseEnded(e.err) || len(open) == 0 {
@@ -116,7 +118,7 @@ func (l *Lease) hedge(ctx context.Context, node nodes.Target, conn *linkConn, se
 				excused, busyUntil = true, now.Add(l.hedgeAfter())
 				continue
 			}
-			if busyUntil = conn.advancedTo(sent).Add(l.hedgeAfter()); now.Before(busyUntil) {
+			if busyUntil = conn.AdvancedTo(sent).Add(l.hedgeAfter()); now.Before(busyUntil) {
 				continue
 			}
 			if busyUntil = now.Add(l.patienceWith(node, sent, tries)); now.Before(busyUntil) {
@@ -126,7 +128,7 @@ func (l *Lease) hedge(ctx context.Context, node nodes.Target, conn *linkConn, se
 				widenAt = now.Add(l.hedgeAfter())
 			}
 			start(next, now, func() error {
-				l.wayTo(next).replaceIfSilent(ctx, l.traffic)
+				l.wayTo(next).ReplaceIfSilent(ctx, l.traffic)
 				return l.renewAtNode(ctx, next)
 			})
 		}
@@ -134,9 +136,9 @@ func (l *Lease) hedge(ctx context.Context, node nodes.Target, conn *linkConn, se
 }
 
 // wayTo returns the way whose link takes the renewals to endpoint.
-func (l *Lease) wayTo(endpoint nodes.Target) *way {
+func (l *Lease) wayTo(endpoint nodes.Target) *ways.Way {
 	if l.traffic == traffic.Patient {
-		return l.client.ways.at(endpoint).shared
+		return l.client.ways.At(endpoint).Shared
 	}
-	return l.client.renewalWay(endpoint, l.client.AuthToken())
+	return l.client.ways.At(endpoint).ForRenewal(l.client.AuthToken())
 }

@@ -234,7 +234,7 @@ func (l *Lease) noteRenewal(node nodes.Target, a *Answer, err error) error {
 
 func decodeRemainingMs(a *Answer) (int64, error) {
 	if a.compact != nil {
-		return a.compact.result.RemainingMs, nil
+		return a.compact.Result.RemainingMs, nil
 	}
 	renewed, err := decodeAnswer[wire.Renewed](a)
 	if err != nil {

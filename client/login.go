@@ -187,7 +187,7 @@ func (c *Client) tryLogin(ctx context.Context, op *Call, endpoint nodes.Target) 
 	if err != nil {
 		return nil, &fault.Error{Err: fmt.Errorf("%w: %w", fault.ErrLoginToken, err), Final: !c.login.hasWorked() && time.Now().Before(deadline)}
 	}
-	call := &Call{Method: http.MethodPost, Path: wire.RouteLogin, Endpoint: op.Endpoint, hasSpare: op.hasSpare, deadline: op.deadline, loginToken: token}
+	call := &Call{Method: http.MethodPost, Path: wire.RouteLogin, Endpoint: op.Endpoint, hasSpare: op.hasSpare, deadline: op.deadline, loginToken: token, reserved: op.reserved}
 	if c.cfg.LoginTTL != 0 {
 		call.Query = url.Values{"ttl": {c.cfg.LoginTTL.String()}}
 	}

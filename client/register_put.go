@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"github.com/fencekv/fencekv/client/internal/traffic"
+	"github.com/fencekv/fencekv/client/internal/turns"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -15,11 +17,7 @@ import (
 func (r *Registration) run() {
 	retries := newPutRetries(r.pace)
 	for r.hasWork() {
-		var value *[]byte
-		err := r.client.putting[r.pace.traffic].do(r.open, r.pace.minPut, func(patience time.Duration) (err error) {
-			value, err = r.putNewest(patience)
-			return err
-		})
+		value, err := r.putInTurn()
 		if err == nil {
 			retries = newPutRetries(r.pace)
 			continue
@@ -47,6 +45,22 @@ func (r *Registration) hasWork() bool {
 	defer r.mu.Unlock()
 	r.running = r.needsPut()
 	return r.running
+}
+
+// putInTurn is putNewest within the client's limit for puts.
+func (r *Registration) putInTurn() (value *[]byte, err error) {
+	closed := r.client.putting[r.pace.traffic].Do(r.open, r.pace.minPut, func(patience time.Duration) turns.Outcome {
+		switch value, err = r.putNewest(patience); {
+		case err == nil:
+			return turns.Stored
+		case isRefusal(err):
+			return turns.Refused
+		case errors.Is(err, context.DeadlineExceeded) && CodeOf(err) == "":
+			return turns.TimedOut
+		}
+		return turns.Failed
+	})
+	return value, cmp.Or(closed, err)
 }
 
 // putNewest puts the newest value and notes the result.

@@ -2,13 +2,19 @@ package client
 
 import (
 	"cmp"
+	"context"
 	"errors"
+	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/links"
 	"github.com/fencekv/fencekv/client/internal/nodes"
 	"github.com/fencekv/fencekv/client/internal/traffic"
+	"github.com/fencekv/fencekv/client/internal/ways"
+	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 	"github.com/fencekv/fencekv/internal/sys/randomid"
 )
@@ -52,18 +58,18 @@ func (c *Client) renewTogether(leases []*Lease) {
 		}
 	}
 	token := c.AuthToken()
-	var endpoint nodes.Target
-	var conn *linkConn
+	var w *ways.Way
+	var conn *links.Conn
 	if slices.ContainsFunc(leases, func(l *Lease) bool { return l.traffic == traffic.Urgent }) {
-		endpoint = c.renewalTarget()
-		conn = c.renewalWay(endpoint, token).currentLink(token)
+		w = c.ways.At(c.renewalTarget()).ForRenewal(token)
+		conn = w.CurrentLink(token)
 	}
 	ids, started := randomid.Many(len(leases)), make([]*renewal, 0, len(leases))
 	for i, l := range leases {
 		if conn != nil && l.traffic == traffic.Urgent && l.ctx.Err() == nil {
 			r := spareRenewals.Get().(*renewal)
 			*r = renewal{lease: l, token: token}
-			if r.queue(conn, endpoint, ids[i], sent) {
+			if r.queue(w, conn, ids[i], sent) {
 				started = append(started, r)
 				continue
 			}
@@ -71,37 +77,32 @@ func (c *Client) renewTogether(leases []*Lease) {
 		l.continueAlone(l.renewUnlessEnded)
 	}
 	if len(started) > 0 {
-		conn.frames.FlushSoon()
+		conn.Flush()
 		c.awaitRenewals(started, late)
 	}
 }
 
 // queue queues the renewal on conn, if that needs no waiting.
-func (r *renewal) queue(conn *linkConn, endpoint nodes.Target, id string, sent time.Time) bool {
+func (r *renewal) queue(w *ways.Way, conn *links.Conn, id string, sent time.Time) bool {
 	l := r.lease
 	r.request = link.Call{Op: link.Renew, Key: l.granted.Resource, LeaseID: l.granted.LeaseID, RequestID: id}
-	payload := r.request.Append(make([]byte, 0, 256))
-	r.call = conn.spare.Get().(*linkCall)
-	*r.call = linkCall{
-		conn: conn, done: r.call.done, answer: Answer{Sent: sent, endpoint: endpoint},
-		deadline: sent.Add(l.client.cfg.tryTimeout()),
-		op:       link.Renew, request: &r.request, lane: &conn.holders, cost: link.Cost(len(payload), 0),
-	}
-	return conn.tryQueue(r.call, payload)
+	r.call = l.client.newLinkCall(w, conn, sent, sent.Add(l.client.cfg.tryTimeout()))
+	return r.call.TryQueue(&r.request)
 }
 
 func (c *Client) awaitRenewals(started []*renewal, late <-chan struct{}) {
 	for i, r := range started {
-		switch l, call := r.lease, r.call; {
-		case !receive(call.done, late):
-			rest := func() error { return r.finish(call.wait(l.ctx, false)) }
-			l.continueAlone(func() error { return l.hedge(l.ctx, call.answer.endpoint, call.conn, call.answer.Sent, rest) })
-		case call.err != nil || call.answer.compact == nil:
-			l.continueAlone(func() error { return r.finish(call.err) })
+		l, call := r.lease, r.call
+		switch ended, err := call.Await(late); {
+		case !ended:
+			rest := func() error { return r.finish(call.Wait(l.ctx)) }
+			l.continueAlone(func() error { return l.hedge(l.ctx, call.answer.endpoint, call.Conn, call.answer.Sent, rest) })
+		case err != nil || !call.HasResult():
+			l.continueAlone(func() error { return r.finish(err) })
 		default:
 			if i == len(started)-1 {
-				c.learnRevision(call.conn.store, call.result.Revision)
-				c.nodes.Learn(call.answer.endpoint, call.conn.store, call.node.Leader)
+				c.learnRevision(call.Conn.Store, call.Result.Revision)
+				c.nodes.Learn(call.answer.endpoint, call.Conn.Store, call.Node.Leader)
 			}
 			l.scheduleRenewal(l.noteRenewal(call.answer.endpoint, &call.answer, nil))
 			spareRenewals.Put(r)
@@ -115,29 +116,42 @@ func (l *Lease) continueAlone(rest func() error) {
 	go func() { l.scheduleRenewal(rest()) }()
 }
 
-// receive waits for a value from done. It returns false if late is closed and there is none.
-func receive(done, late <-chan struct{}) bool {
-	if len(done) > 0 { // much cheaper than select
-		<-done
-		return true
-	}
-	select {
-	case <-done:
-		return true
-	case <-late:
-		return false
-	}
-}
-
 // finish does the rest of Lease.renew, after the wait for the answer has ended with err.
 func (r *renewal) finish(err error) error {
 	l, call := r.lease, r.call
-	if errors.Is(err, errRetired) { // the node has not run it
+	if errors.Is(err, links.ErrRetired) { // the node has not run it
 		return l.renewUnlessEnded()
 	}
 	op := newCompact(&r.request)
 	op.WithRequestID, op.RequestID, op.traffic = true, r.request.RequestID, l.traffic
 	endpoint := call.answer.endpoint
-	a, err := l.client.finishTry(l.ctx, &op, endpoint, r.token, call.answer.Sent, call.deadline, call, err)
+	a, err := l.client.finishTry(l.ctx, &op, endpoint, r.token, call.answer.Sent, call.Deadline(), call, err)
 	return l.noteRenewal(endpoint, a, err)
+}
+
+func (op *Call) isRenewal() bool {
+	return op.compact != nil && op.compact.Op == link.Renew || strings.HasPrefix(op.Path, wire.RouteRenew)
+}
+
+// renewalTarget returns where urgent renewals go.
+func (c *Client) renewalTarget() nodes.Target {
+	next, _ := c.nodes.Next(urgentRenewals, nil)
+	return next
+}
+
+// reserveConnection opens the connection for renewals before they need it. The renewer calls it regularly.
+func (c *Client) reserveConnection() {
+	endpoint, token := c.renewalTarget(), c.AuthToken()
+	if c.nodes.IsConnecting() { // renewals will probably go there
+		return
+	}
+	if needsRequest := c.ways.At(endpoint).Reserve(token); !needsRequest {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), c.cfg.tryTimeout())
+	defer cancel()
+	if response, err := c.sendHTTP(ctx, &Call{Method: http.MethodGet, Path: wire.RouteHealth, reserved: true}, endpoint, token); err == nil {
+		_, _ = links.ReadBody(response, maxAnswer) // only the connection matters
+		response.Body.Close()
+	}
 }

@@ -69,8 +69,8 @@ func (l *Lease) patienceWith(node nodes.Target, sent time.Time, tries int) time.
 	if l.client.nodes.IsKept(node) {
 		return minContact
 	}
-	conn := l.client.ways.at(node).shared.currentLink(l.client.AuthToken())
-	if tries > 1 || conn == nil || !conn.isHeardSince(sent) {
+	conn := l.client.ways.At(node).Shared.CurrentLink(l.client.AuthToken())
+	if tries > 1 || conn == nil || !conn.IsHeardSince(sent) {
 		return 0
 	}
 	l.mu.Lock()

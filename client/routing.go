@@ -46,20 +46,10 @@ func (c *Client) awaitListed(ctx context.Context, prefix string) bool {
 
 // connectToLeader asks an unlisted leader for its status, over the way that calls with this routing need.
 func (c *Client) connectToLeader(ctx context.Context, leader nodes.Target, r nodes.Routing) error {
-	ways := c.ways.at(leader)
-	w := ways.shared
-	if r.Renewal {
-		w, ctx = ways.reserved, withReserved(ctx)
-	}
-	op := &Call{Method: http.MethodGet, Path: wire.RouteStatus, traffic: r.Traffic}
+	op := &Call{Method: http.MethodGet, Path: wire.RouteStatus, traffic: r.Traffic, reserved: r.Renewal}
 	token, sent := c.AuthToken(), time.Now() // try might log in there, and other calls would wait for that
 	deadline := sent.Add(c.cfg.tryTimeout())
-	call, err := c.sendOverLink(ctx, w, op, token, sent, deadline)
+	call, err := c.sendOverLink(ctx, c.wayFor(op, leader), op, token, sent, deadline)
 	_, err = c.finishTry(ctx, op, leader, token, sent, deadline, call, err)
 	return err
-}
-
-func (c *Client) isConnectedTo(t nodes.Target) bool {
-	ways := c.ways.at(t)
-	return ways.shared.isConnected() || ways.reserved.isConnected()
 }

@@ -3,20 +3,19 @@ package client
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"mime"
 	"net/http"
-	"net/http/httptrace"
-	"net/url"
 	"time"
 
 	"github.com/fencekv/fencekv/client/internal/fault"
+	"github.com/fencekv/fencekv/client/internal/links"
 	"github.com/fencekv/fencekv/client/internal/nodes"
 	"github.com/fencekv/fencekv/client/internal/traffic"
+	"github.com/fencekv/fencekv/client/internal/ways"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 	"github.com/fencekv/fencekv/internal/sys/envproxy"
@@ -69,11 +68,14 @@ func (c *Client) tryNow(ctx context.Context, op *Call, endpoint nodes.Target) (*
 	if !sent.Before(deadline) {
 		return nil, &fault.Error{Err: context.DeadlineExceeded}
 	}
-	w := c.ways.at(endpoint).shared
+	pair := c.ways.At(endpoint)
+	w := pair.Shared
 	if op.isRenewal() && !op.traffic.Follows() {
-		w = c.renewalWay(endpoint, token)
-		if op.compact == nil || !c.awaitsReservedHTTP(endpoint) { // only a Lease has a connection opened for it
-			ctx = withReserved(ctx)
+		w = pair.ForRenewal(token)
+		if op.compact == nil || !pair.AwaitsReservedHTTP() { // only a Lease has a connection opened for it
+			renewal := *op // the next try chooses again
+			renewal.reserved = true
+			op = &renewal
 		}
 	}
 	call, err := c.sendOverLink(ctx, w, op, token, sent, deadline)
@@ -113,7 +115,7 @@ func (c *Client) probe(ctx context.Context, op *Call, endpoint nodes.Target, tok
 	}
 	ctx, cancel := context.WithDeadline(ctx, contact)
 	defer cancel()
-	response, err := c.sendHTTP(ctx, &Call{Method: http.MethodGet, Path: wire.RouteStatus, traffic: op.traffic}, endpoint, token)
+	response, err := c.sendHTTP(ctx, &Call{Method: http.MethodGet, Path: wire.RouteStatus, traffic: op.traffic, reserved: op.reserved}, endpoint, token)
 	if err == nil {
 		defer response.Body.Close()
 		err = c.checkSender(op, endpoint, response)
@@ -131,18 +133,13 @@ func (c *Client) finishTry(ctx context.Context, op *Call, endpoint nodes.Target,
 	if !fault.BlamesNode(ctx, err) {
 		return a, err
 	}
-	if call != nil && op.traffic == traffic.Ordinary && call.conn.lostCall.Load() { // other traffic waits until a new link works
-		call.conn.way.dropLink(call.conn) // the next try must not vanish in the same connection
+	if call != nil && op.traffic == traffic.Ordinary && call.Conn.HasLostCall() { // other traffic waits until a new link works
+		call.way.DropLink(call.Conn) // the next try must not vanish in the same connection
 	}
 	if _, unanswered := errors.AsType[*fault.Error](err); unanswered && a == nil || c.isLastingFault(a, err) {
 		c.nodes.MarkFaulty(endpoint)
-		ways := c.ways.at(endpoint)
-		if c.dialer != nil && hasName(endpoint.URL) {
-			ways.shared.noteFault(err)
-		}
-		if op.isRenewal() && (wasReceived(err) || c.isLastingFault(a, err)) { // after a failed dial, there may be no other
-			ways.reserved.noteFault(err)
-		}
+		reached := wasReceived(err) || c.isLastingFault(a, err) // after a failed dial, there may be no other connection
+		c.ways.At(endpoint).NoteFault(err, op.isRenewal() && reached)
 	}
 	return a, err
 }
@@ -151,16 +148,16 @@ func (c *Client) finishTry(ctx context.Context, op *Call, endpoint nodes.Target,
 func (c *Client) receive(ctx context.Context, op *Call, endpoint nodes.Target, token string, sent, deadline time.Time, call *linkCall, err error) (*Answer, error) {
 	var response *http.Response
 	switch {
-	case err == nil && call.answer.compact != nil:
-		c.learnRevision(call.conn.store, call.result.Revision)
-		c.nodes.Learn(endpoint, call.conn.store, call.node.Leader)
+	case err == nil && call.HasResult():
+		c.learnRevision(call.Conn.Store, call.Result.Revision)
+		c.nodes.Learn(endpoint, call.Conn.Store, call.Node.Leader)
 		c.nodes.Backoff.NoteResponse(endpoint, true)
 		return &call.answer, nil
 	case err == nil:
 		var done func()
-		response, done = call.response(ctx)
+		response, done = call.Response(ctx)
 		defer done()
-	case errors.Is(err, errUseHTTP):
+	case errors.Is(err, links.ErrUseHTTP):
 		began := time.Now()
 		if err := c.probe(ctx, op, endpoint, token, sent, deadline); err != nil {
 			return nil, err
@@ -223,7 +220,7 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint nodes.Target, t
 		a.page = new(storePage)
 		a.page.Page, err = link.ReadList(io.LimitReader(response.Body, maxAnswer))
 	default:
-		a.Body, err = readBody(response)
+		a.Body, err = links.ReadBody(response, maxAnswer)
 	}
 	switch {
 	case err != nil:
@@ -235,11 +232,11 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint nodes.Target, t
 	}
 	err = c.checkAnswer(op, a, endpoint)
 	if call != nil && op.Path == wire.RouteConfig && CodeOf(err) == wire.CodeRouteNotFound {
-		call.conn.lacksConfig.Store(true)
-		return c.receive(ctx, op, endpoint, token, sent, deadline, nil, errUseHTTP)
+		call.Conn.LacksConfig.Store(true)
+		return c.receive(ctx, op, endpoint, token, sent, deadline, nil, links.ErrUseHTTP)
 	}
-	if call != nil && isCutOff(err) && time.Since(call.conn.opened) >= minLinkAge && (op.traffic == traffic.Ordinary || len(c.nodes.All()) == 1) {
-		call.conn.way.dropLink(call.conn) // a load balancer can choose another node only for a new link
+	if call != nil && isCutOff(err) && time.Since(call.Conn.Opened) >= minLinkAge && (op.traffic == traffic.Ordinary || len(c.nodes.All()) == 1) {
+		call.way.DropLink(call.Conn) // a load balancer can choose another node only for a new link
 	}
 	return a, err
 }
@@ -247,7 +244,7 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint nodes.Target, t
 // checkSender returns an error unless response comes from a node of the client's store.
 func (c *Client) checkSender(op *Call, endpoint nodes.Target, response *http.Response) error {
 	status := response.StatusCode
-	if !isFromNode(response) { // a proxy or another server answered
+	if !ways.IsFromNode(response) { // a proxy or another server answered
 		err := envproxy.ExplainResponse(response, fmt.Errorf("got %s from a server that is not a fencekv node", response.Status))
 		if text, _ := io.ReadAll(io.LimitReader(response.Body, maxErrorPage)); bytes.Contains(text, []byte("HTTP request to an HTTPS server")) {
 			err = errors.New("the server speaks only HTTPS\nUse an https:// address")
@@ -277,48 +274,16 @@ func isCutOff(err error) bool {
 
 // sendHTTP sends op as a plain HTTP request.
 func (c *Client) sendHTTP(ctx context.Context, op *Call, endpoint nodes.Target, token string) (*http.Response, error) {
-	var route envproxy.Route
-	if c.plain.limits(op) {
-		endDial := c.dials.begin(ctx, endpoint)
-		defer endDial()
-		if err := ctx.Err(); err != nil {
-			return nil, &fault.Error{Err: fault.BlamePause(ctx, err)}
-		}
-		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
-			endDial()
-			coalesceHTTP2(got.Conn)
-		}})
-	}
-	request, err := c.request(route.Track(ctx), op, endpoint.URL, token)
-	if err != nil {
-		return nil, err
-	}
-	r, err := c.httpWay(ctx, endpoint).beginRequest(ctx, op.traffic)
-	if err != nil {
-		request.Body.Close()
-		return nil, &fault.Error{Err: fault.BlamePause(ctx, err)}
-	}
-	sender := *c.http
-	sender.Transport = c.sharedTransport(endpoint)
-	response, sent, err := r.send(sender, request)
-	if err != nil {
-		return nil, connectionError(fault.BlamePause(ctx, err), &route, sent)
-	}
-	_, unwrapped := sender.Transport.(*http.Transport) // a wrapper may do anything before it connects
-	c.dials.noteProtocol(endpoint, unwrapped && response.ProtoMajor == 2)
-	return response, nil
+	return c.wayFor(op, endpoint).Send(ctx, op.traffic, c.needsTurn(op), func(ctx context.Context) (*http.Request, error) {
+		return c.request(ctx, op, endpoint.URL, token)
+	})
 }
 
-// connectionError returns what an error of net/http means for a try.
-func connectionError(err error, route *envproxy.Route, sent bool) error {
-	if u, ok := errors.AsType[*url.Error](err); ok {
-		err = u.Err // drop the method and URL, which the caller knows
+func (c *Client) wayFor(op *Call, endpoint nodes.Target) *ways.Way {
+	if op.reserved {
+		return c.ways.At(endpoint).Reserved
 	}
-	if record, ok := errors.AsType[tls.RecordHeaderError](err); ok && string(record.RecordHeader[:]) == "HTTP/" {
-		err = http.ErrSchemeMismatch
-	}
-	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
-	return &fault.Error{Err: route.Explain(err), Sent: sent, Final: untrusted}
+	return c.ways.At(endpoint).Shared
 }
 
 // checkAnswer returns nil for a success, and otherwise the problem that the node reported. It also

@@ -129,7 +129,7 @@ func (w *watch) readStream(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	// A node begins its answer at once.
-	silence := fault.NewSilenceTimer(min(w.client.cfg.openTimeout(), maxSilence), func() { cancel(fault.ErrSilent) })
+	silence := fault.NewSilenceTimer(min(w.client.ways.OpenTimeout(), maxSilence), func() { cancel(fault.ErrSilent) })
 	defer silence.Stop()
 	op := &Call{
 		Method: http.MethodGet, Path: wire.RouteWatch, Wait: 24 * time.Hour, store: w.store, traffic: traffic.Of(ctx),

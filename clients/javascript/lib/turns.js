@@ -1,4 +1,4 @@
-// The brake for registrations that are not listed. client/register_turns.go has the reasons.
+// The brake for registrations that are not listed. client/internal/turns has the reasons.
 
 import { onAbort } from "./time.js";
 

@@ -1,4 +1,4 @@
-package client
+package ways
 
 import (
 	"cmp"
@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/fencekv/fencekv/client/internal/links"
 )
 
 // httpPool is a set of HTTP connections to one target, which are retired together. It has them in a copy of the
@@ -14,7 +16,7 @@ import (
 type httpPool struct {
 	borrowed bool // it uses the program's Config.Transport itself
 
-	// Guarded by ways.mu.
+	// Guarded by Set.mu.
 	usedAt      time.Time
 	answeredAt  time.Time
 	responses   uint64
@@ -50,7 +52,7 @@ func (p *httpPool) transportLike(shared http.RoundTripper) http.RoundTripper {
 		old.CloseIdleConnections()
 	}
 	own := base.Clone()
-	own.IdleConnTimeout = cmp.Or(own.IdleConnTimeout, idleTimeout) // a watch can outlast its pool
+	own.IdleConnTimeout = cmp.Or(own.IdleConnTimeout, links.IdleTimeout) // a watch can outlast its pool
 	if secure := own.TLSClientConfig; secure != nil && slices.Contains(secure.NextProtos, "h2") {
 		own.ForceAttemptHTTP2 = true // or the copy may offer HTTP/2 without speaking it
 	}
@@ -58,7 +60,7 @@ func (p *httpPool) transportLike(shared http.RoundTripper) http.RoundTripper {
 	return own
 }
 
-// closeIdle closes the idle connections. Don't hold ways.mu, because TLS writes to a connection that it closes.
+// closeIdle closes the idle connections. Don't hold Set.mu, because TLS writes to a connection that it closes.
 func (p *httpPool) closeIdle() {
 	p.mu.Lock()
 	own := p.transport.own
@@ -68,12 +70,12 @@ func (p *httpPool) closeIdle() {
 	}
 }
 
-// endLingering ends the requests that nobody waits for. It needs ways.mu.
+// endLingering ends the requests that nobody waits for. It needs Set.mu.
 func (p *httpPool) endLingering() {
 	for _, cancel := range p.lingering {
 		cancel()
 	}
 }
 
-// isOpen reports whether the pool has had a response lately. It needs ways.mu.
-func (p *httpPool) isOpen() bool { return time.Since(p.answeredAt) < idleTimeout }
+// isOpen reports whether the pool has had a response lately. It needs Set.mu.
+func (p *httpPool) isOpen() bool { return time.Since(p.answeredAt) < links.IdleTimeout }

@@ -1,4 +1,4 @@
-package client
+package ways
 
 import (
 	"context"
@@ -30,9 +30,7 @@ type dialFunc = func(ctx context.Context, network, address string) (net.Conn, er
 //
 // Each new connection resolves the name, so a change in DNS needs no restart.
 type dialer struct {
-	nodes    *nodes.Chooser
-	urls     []string // the listed ones
-	resolver *lookup.Resolver
+	cfg *Config
 
 	mu         sync.Mutex          // guards the fields below
 	addresses  map[string][]string // by URL
@@ -42,11 +40,8 @@ type dialer struct {
 // ownTransport is the transport of one target.
 type ownTransport struct{ base, own *http.Transport }
 
-func newDialer(chooser *nodes.Chooser, urls []string) *dialer {
-	return &dialer{
-		nodes: chooser, urls: urls, resolver: lookup.New(net.DefaultResolver.LookupHost),
-		addresses: map[string][]string{}, transports: map[nodes.Target]ownTransport{},
-	}
+func newDialer(cfg *Config) *dialer {
+	return &dialer{cfg: cfg, addresses: map[string][]string{}, transports: map[nodes.Target]ownTransport{}}
 }
 
 // transport returns a transport like base whose connections go to t. A nil dialer returns base.
@@ -74,7 +69,7 @@ func (d *dialer) transport(base *http.Transport, t nodes.Target) *http.Transport
 func (d *dialer) dial(ctx context.Context, dial dialFunc, t nodes.Target, network, address string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || !strings.EqualFold(host, hostOf(t.URL)) { // a proxy resolves the name
-		d.nodes.SetAddresses(t.URL, 1)
+		d.cfg.Nodes.SetAddresses(t.URL, 1)
 		return dial(ctx, network, address)
 	}
 	hosts, err := d.resolve(ctx, t.URL, host)
@@ -95,7 +90,7 @@ func (d *dialer) resolve(ctx context.Context, url, host string) ([]string, error
 		fallback = lookup.UnlessRemoved
 	}
 	defer time.AfterFunc(lookUpAllAfter, func() { d.lookUpOthers(ctx, host) }).Stop()
-	found, err := d.resolver.Resolve(ctx, host, fallback)
+	found, err := d.cfg.Resolver.Resolve(ctx, host, fallback)
 	if err != nil {
 		return nil, err
 	}
@@ -108,16 +103,16 @@ func (d *dialer) resolve(ctx context.Context, url, host string) ([]string, error
 		}
 	}
 	d.addresses[url] = hosts
-	d.nodes.SetAddresses(url, len(hosts))
+	d.cfg.Nodes.SetAddresses(url, len(hosts))
 	return hosts, nil
 }
 
 // lookUpOthers begins the lookups of the other listed names, because that of slow takes long. Otherwise each try of a
 // call would begin another slow lookup, and none would see its answer.
 func (d *dialer) lookUpOthers(ctx context.Context, slow string) {
-	for _, url := range d.urls {
+	for _, url := range d.cfg.URLs {
 		if host := hostOf(url); hasName(url) && host != slow {
-			go func() { _, _ = d.resolver.Resolve(ctx, host, lookup.Never) }() // the resolver keeps a slow answer
+			go func() { _, _ = d.cfg.Resolver.Resolve(ctx, host, lookup.Never) }() // the resolver keeps a slow answer
 		}
 	}
 }

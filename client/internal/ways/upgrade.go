@@ -1,16 +1,15 @@
-package client
+package ways
 
 import (
-	"bufio"
 	"context"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptrace"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/links"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 	"github.com/fencekv/fencekv/internal/sys/envproxy"
@@ -23,14 +22,11 @@ const (
 	// After a failed Upgrade, calls use plain HTTP. The client tries again after these times.
 	retryRefusedUpgrade = time.Minute
 	retryFailedUpgrade  = time.Second // the node may only have been busy or restarting
-
-	// linkReadSize is how much one system call can read: many frames of a large value.
-	linkReadSize = 128 << 10
 )
 
 // upgrade is one attempt to open a link. Once it has reached a server, it outlasts the calls that wait for it.
 type upgrade struct {
-	way      *way
+	way      *Way
 	identity linkIdentity
 	route    envproxy.Route
 	began    time.Time
@@ -38,7 +34,7 @@ type upgrade struct {
 	ctx      context.Context // ends with the attempt
 	cancel   context.CancelFunc
 
-	// Guarded by ways.mu.
+	// Guarded by Set.mu.
 	phase          upgradePhase
 	inCrowd        bool      // see nodes.Chooser.JoinCrowd
 	upgradeResult            // is set with upgradeEnded
@@ -55,15 +51,15 @@ const (
 )
 
 type upgradeResult struct {
-	conn    *linkConn
-	err     error     // errUseHTTP, or why there was no connection
-	retryAt time.Time // with errUseHTTP
+	conn    *links.Conn
+	err     error     // links.ErrUseHTTP, or why there was no connection
+	retryAt time.Time // with links.ErrUseHTTP
 }
 
 // run connects to the target and asks for a link.
 func (u *upgrade) run() upgradeResult {
-	ctx, c, endpoint := u.ctx, u.way.all.client, u.way.target
-	unreached := time.AfterFunc(c.cfg.openTimeout(), u.cancelIfDialing)
+	ctx, all, endpoint := u.ctx, u.way.all, u.way.Target
+	unreached := time.AfterFunc(all.OpenTimeout(), u.cancelIfDialing)
 	defer unreached.Stop()
 	var conn net.Conn
 	var handshake time.Duration // if that was slow, so is the rest, and no proxy is to blame
@@ -78,8 +74,7 @@ func (u *upgrade) run() upgradeResult {
 			keepOpen = context.AfterFunc(ctx, func() { _ = info.Conn.Close() })
 		},
 	})
-	header := http.Header{"Connection": {"Upgrade"}, "Upgrade": {link.Protocol}}
-	request, err := c.request(traced, &Call{Method: http.MethodGet, Path: wire.RouteLink, Header: header}, endpoint.URL, u.identity.token)
+	request, err := all.NewUpgrade(traced, endpoint.URL, u.identity.token)
 	if err != nil {
 		return upgradeResult{err: err}
 	}
@@ -97,12 +92,10 @@ func (u *upgrade) run() upgradeResult {
 	switch {
 	case err != nil:
 	case response.StatusCode == http.StatusSwitchingProtocols && response.Header.Get("Upgrade") == link.Protocol:
-		frames := link.NewConn(conn, &growingReader{from: response.Body})
-		var opened *linkConn
-		if opened, err = newLinkConn(frames, response.Header.Get(wire.HeaderStore), c.cfg.tryTimeout()); err == nil {
+		var opened *links.Conn
+		if opened, err = links.Open(conn, response.Body, response.Header.Get(wire.HeaderStore), all.TryTimeout); err == nil {
 			keepOpen()
-			opened.way = u.way
-			c.nodes.Backoff.NoteResponse(endpoint, false) // the call that wanted the link may have given up
+			all.Nodes.Backoff.NoteResponse(endpoint, false) // the call that wanted the link may have given up
 			return upgradeResult{conn: opened}
 		}
 	default:
@@ -112,11 +105,11 @@ func (u *upgrade) run() upgradeResult {
 			pause = retryRefusedUpgrade
 		}
 	}
-	if pause == retryFailedUpgrade && handshake >= c.cfg.tryTimeout() { // plain HTTP would only add handshakes
+	if pause == retryFailedUpgrade && handshake >= all.TryTimeout { // plain HTTP would only add handshakes
 		return upgradeResult{err: connectionError(err, &u.route, false)}
 	}
 	slog.Debug("fencekv: falling back to plain HTTP, which is slower", "endpoint", endpoint.URL, "reason", err)
-	return upgradeResult{err: errUseHTTP, retryAt: time.Now().Add(pause)}
+	return upgradeResult{err: links.ErrUseHTTP, retryAt: time.Now().Add(pause)}
 }
 
 func (u *upgrade) advance(to upgradePhase) {
@@ -137,15 +130,18 @@ func (u *upgrade) cancelIfDialing() {
 // cancelUnless ends the attempt at its timeout, or as soon as it is not needed.
 func (u *upgrade) cancelUnless(needed func() bool) {
 	for u.ctx.Err() == nil && needed() && time.Since(u.began) < u.timeout {
-		waitFor(u.ctx, minSilence/2)
+		select {
+		case <-u.ctx.Done():
+		case <-time.After(links.MinSilence / 2):
+		}
 	}
 	u.cancel()
 }
 
-// The callers of the methods below hold ways.mu, and u may be nil.
+// The callers of the methods below hold Set.mu, and u may be nil.
 
 // isOpen reports whether u has a link that takes calls.
-func (u *upgrade) isOpen() bool { return u != nil && u.conn != nil && !u.conn.retired.Load() }
+func (u *upgrade) isOpen() bool { return u != nil && u.conn != nil && !u.conn.IsRetired() }
 
 func (u *upgrade) serves(identity linkIdentity) bool { return u.isOpen() && u.identity == identity }
 
@@ -156,20 +152,6 @@ func (u *upgrade) retire() {
 	case u.phase != upgradeEnded:
 		time.AfterFunc(u.timeout-time.Since(u.began), u.cancel)
 	case u.conn != nil:
-		go u.conn.retire()
+		go u.conn.Retire()
 	}
-}
-
-// growingReader gets a buffer of linkReadSize once a read has found more than it could take. Most links never do.
-type growingReader struct {
-	from  io.Reader
-	grown bool
-}
-
-func (r *growingReader) Read(p []byte) (int, error) {
-	n, err := r.from.Read(p)
-	if !r.grown && n == len(p) && n > 1<<10 {
-		r.from, r.grown = bufio.NewReaderSize(r.from, linkReadSize), true
-	}
-	return n, err
 }

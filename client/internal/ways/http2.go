@@ -1,9 +1,10 @@
-package client
+package ways
 
 import (
 	"context"
 	"crypto/tls"
 	"net"
+	"net/http"
 	"sync"
 	"time"
 
@@ -54,9 +55,11 @@ func (d *dialTurns) noteProtocol(endpoint nodes.Target, http2 bool) {
 	}
 }
 
-// coalescing returns a dialFunc whose connections suit coalesceHTTP2.
-func coalescing(dial dialFunc) dialFunc {
-	return func(ctx context.Context, network, address string) (net.Conn, error) {
+// Coalesce prepares a result of NewTransport so that short calls over HTTP/2 can share system calls.
+func Coalesce(transport http.RoundTripper) {
+	own := CurrentTransport(transport)
+	dial := own.DialContext
+	own.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := dial(ctx, network, address)
 		if err != nil {
 			return nil, err

@@ -1,8 +1,7 @@
-package client
+package turns
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 )
@@ -12,10 +11,10 @@ const (
 	maxStretch             = 4
 )
 
-// putTurns limits the puts of a client's registrations that are under way. After an outage all are due. If they
+// Puts limits the puts of a client's registrations that are under way. After an outage all are due. If they
 // ran out of time behind each other and were all sent again, a busy store would never recover. So a fault
 // leaves only a few turns, and each response of the store adds one.
-type putTurns struct {
+type Puts struct {
 	free chan struct{} // has a value for each turn that nobody uses
 
 	mu           sync.Mutex // guards the fields below
@@ -26,14 +25,25 @@ type putTurns struct {
 	stretch time.Duration
 }
 
-func newPutTurns() *putTurns {
-	t := &putTurns{free: make(chan struct{}, maxPutting), stretch: 1}
+// NewPuts returns a limit that begins with few turns.
+func NewPuts() *Puts {
+	t := &Puts{free: make(chan struct{}, maxPutting), stretch: 1}
 	t.setLimit(minPutting)
 	return t
 }
 
-// do waits for a turn, and calls put with at least the time least.
-func (t *putTurns) do(ctx context.Context, least time.Duration, put func(patience time.Duration) error) error {
+// Outcome says how a put has ended.
+type Outcome int
+
+const (
+	Stored   Outcome = iota // it has succeeded
+	Refused                 // the store has decided against it
+	TimedOut                // it has got no response in its time
+	Failed                  // for any other reason
+)
+
+// Do waits for a turn, and calls put with at least the time least. It fails only if ctx ends before that.
+func (t *Puts) Do(ctx context.Context, least time.Duration, put func(patience time.Duration) Outcome) error {
 	select {
 	case <-t.free:
 	case <-ctx.Done():
@@ -43,26 +53,26 @@ func (t *putTurns) do(ctx context.Context, least time.Duration, put func(patienc
 	stretch, began := t.stretch, time.Now()
 	t.mu.Unlock()
 
-	err := put(stretch * least)
+	outcome := put(stretch * least)
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	switch silent := errors.Is(err, context.DeadlineExceeded) && CodeOf(err) == ""; {
-	case silent && stretch < maxStretch:
+	switch {
+	case outcome == TimedOut && stretch < maxStretch:
 		t.stretch = 2 * stretch
-	case err != nil || time.Since(began) < least/2:
+	case outcome != Stored || time.Since(began) < least/2:
 		t.stretch = 1
 	}
-	if t.turns--; err == nil || isRefusal(err) {
+	if t.turns--; outcome == Stored || outcome == Refused {
 		t.setLimit(min(t.limit+1, maxPutting))
 	} else {
 		t.setLimit(minPutting)
 	}
-	return err
+	return nil
 }
 
 // setLimit adds or removes free turns. The caller holds t.mu.
-func (t *putTurns) setLimit(limit int) {
+func (t *Puts) setLimit(limit int) {
 	for t.limit = limit; t.turns < limit; t.turns++ {
 		t.free <- struct{}{}
 	}

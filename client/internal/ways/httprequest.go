@@ -1,4 +1,4 @@
-package client
+package ways
 
 import (
 	"context"
@@ -8,22 +8,83 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"net/url"
 	"time"
 
 	"github.com/fencekv/fencekv/client/internal/fault"
 	"github.com/fencekv/fencekv/client/internal/traffic"
+	"github.com/fencekv/fencekv/internal/sys/envproxy"
 )
+
+// Send sends the result of newRequest over plain HTTP. short marks one of many calls that may share a few HTTP/2
+// connections.
+func (w *Way) Send(ctx context.Context, kind traffic.Kind, short bool, newRequest func(context.Context) (*http.Request, error)) (*http.Response, error) {
+	var route envproxy.Route
+	if short {
+		endDial := w.all.dials.begin(ctx, w.Target)
+		defer endDial()
+		if err := ctx.Err(); err != nil {
+			return nil, &fault.Error{Err: fault.BlamePause(ctx, err)}
+		}
+		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
+			endDial()
+			coalesceHTTP2(got.Conn)
+		}})
+	}
+	request, err := newRequest(route.Track(ctx))
+	if err != nil {
+		return nil, err
+	}
+	r, err := w.beginRequest(ctx, kind)
+	if err != nil {
+		request.Body.Close()
+		return nil, &fault.Error{Err: fault.BlamePause(ctx, err)}
+	}
+	sender := http.Client{
+		Transport: w.transport(),
+		// A redirect would lose the credential or turn a write into a read. fencekv never sends one.
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	response, sent, err := r.send(sender, request)
+	if err != nil {
+		return nil, connectionError(fault.BlamePause(ctx, err), &route, sent)
+	}
+	_, unwrapped := sender.Transport.(*http.Transport) // a wrapper may do anything before it connects
+	w.all.dials.noteProtocol(w.Target, unwrapped && response.ProtoMajor == 2)
+	return response, nil
+}
+
+// transport returns the transport that the way's pools copy.
+func (w *Way) transport() http.RoundTripper {
+	all := w.all
+	if _, ours := all.Transport.(*fileTransport); !ours && all.dialer == nil {
+		return all.Transport
+	}
+	return all.dialer.transport(CurrentTransport(all.Transport), w.Target)
+}
+
+// connectionError returns what an error of net/http means for a try.
+func connectionError(err error, route *envproxy.Route, sent bool) error {
+	if u, ok := errors.AsType[*url.Error](err); ok {
+		err = u.Err // drop the method and URL, which the caller knows
+	}
+	if record, ok := errors.AsType[tls.RecordHeaderError](err); ok && string(record.RecordHeader[:]) == "HTTP/" {
+		err = http.ErrSchemeMismatch
+	}
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	return &fault.Error{Err: route.Explain(err), Sent: sent, Final: untrusted}
+}
 
 // httpRequest is one try over plain HTTP. It tells its way what happens to it.
 type httpRequest struct {
-	way       *way
+	way       *Way
 	pool      *httpPool
 	traffic   traffic.Kind
 	began     time.Time
 	paid      *payment
 	responses uint64 // of the pool, when it began
 
-	// Guarded by ways.mu.
+	// Guarded by Set.mu.
 	phase requestPhase
 }
 
@@ -102,7 +163,7 @@ func (r *httpRequest) end(response *http.Response, timedOut bool) (sent bool) {
 	delete(r.pool.lingering, r)
 	delete(w.urgent.paid, r)
 	if r.traffic == traffic.Urgent && r.phase == requestSent {
-		w.urgent.end(isFromNode(response))
+		w.urgent.end(IsFromNode(response))
 	}
 	if response != nil {
 		w.noteResponse(r, response)

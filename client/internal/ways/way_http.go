@@ -1,4 +1,4 @@
-package client
+package ways
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client/internal/fault"
+	"github.com/fencekv/fencekv/client/internal/links"
 	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -45,8 +46,8 @@ func (o *openRequests) refundBefore(began time.Time) {
 	}
 }
 
-// beginRequest chooses the pool for a request. It returns errSlow if the budget holds the request back.
-func (w *way) beginRequest(ctx context.Context, t traffic.Kind) (*httpRequest, error) {
+// beginRequest chooses the pool for a request. It returns fault.ErrSlow if the budget holds the request back.
+func (w *Way) beginRequest(ctx context.Context, t traffic.Kind) (*httpRequest, error) {
 	w.all.mu.Lock()
 	defer w.all.mu.Unlock()
 	for w.httpState(t) == wayReplacing && time.Now().Before(w.nextPool.sharedUntil) {
@@ -72,7 +73,7 @@ func (w *way) beginRequest(ctx context.Context, t traffic.Kind) (*httpRequest, e
 // noteFault closes the idle connections after a try has failed with err, so that the next one looks its name up
 // and may reach another server. They stay if the target is only slow, because that is a matter for the budget. To
 // close them would also end the handshakes that later calls could use.
-func (w *way) noteFault(err error) {
+func (w *Way) noteFault(err error) {
 	w.all.mu.Lock()
 	pool, slow := w.pool, w.isOverdue()
 	w.all.mu.Unlock()
@@ -82,17 +83,17 @@ func (w *way) noteFault(err error) {
 }
 
 // hasHTTPConnection reports whether a request can expect an open connection.
-func (w *way) hasHTTPConnection() bool {
+func (w *Way) hasHTTPConnection() bool {
 	w.all.mu.Lock()
 	defer w.all.mu.Unlock()
 	return w.pool.isOpen()
 }
 
 // isCold reports whether no HTTP connection was ever opened, or it will soon close because it is idle.
-func (w *way) isCold() bool {
+func (w *Way) isCold() bool {
 	w.all.mu.Lock()
 	defer w.all.mu.Unlock()
-	usedLately := func(p *httpPool) bool { return p != nil && time.Since(p.usedAt) <= idleTimeout/2 }
+	usedLately := func(p *httpPool) bool { return p != nil && time.Since(p.usedAt) <= links.IdleTimeout/2 }
 	return !usedLately(w.pool) && !usedLately(w.nextPool)
 }
 
@@ -100,7 +101,7 @@ func (w *way) isCold() bool {
 
 // httpState returns the state for a kind of traffic. Only urgent requests don't wait for a timeout as the sign of
 // silence. It never returns wayClosed or wayOpening, because a pool that works dials by itself.
-func (w *way) httpState(t traffic.Kind) wayState {
+func (w *Way) httpState(t traffic.Kind) wayState {
 	overdue := t == traffic.Urgent && w.isOverdue()
 	switch {
 	case !overdue && !w.pool.lostCall:
@@ -112,16 +113,16 @@ func (w *way) httpState(t traffic.Kind) wayState {
 }
 
 // isOverdue reports whether urgent requests have had no response for too long.
-func (w *way) isOverdue() bool {
+func (w *Way) isOverdue() bool {
 	limit := slowAfter
 	if w.losses.isLossy() {
-		limit = quickCopyAfter
+		limit = QuickCopyAfter
 	}
 	return !w.urgent.since.IsZero() && time.Since(w.urgent.since) >= limit
 }
 
 // choosePool returns the pool for a request while the way is silent, or nil if the request must not be sent.
-func (w *way) choosePool(t traffic.Kind) (*httpPool, *payment) {
+func (w *Way) choosePool(t traffic.Kind) (*httpPool, *payment) {
 	for _, p := range []*httpPool{w.nextPool, w.pool} {
 		if p != nil && p.hasSpare {
 			return p, nil
@@ -136,7 +137,7 @@ func (w *way) choosePool(t traffic.Kind) (*httpPool, *payment) {
 			w.dropNextPool()
 			w.nextPool = newHTTPPool()
 		}
-		w.nextPool.sharedUntil = time.Now().Add(minSilence)
+		w.nextPool.sharedUntil = time.Now().Add(links.MinSilence)
 		return w.nextPool, paid
 	}
 	if t == traffic.Urgent && w.isOverdue() && !w.pool.multiplexed { // it would need a new connection
@@ -146,11 +147,11 @@ func (w *way) choosePool(t traffic.Kind) (*httpPool, *payment) {
 }
 
 // noteResponse notes that the response to r has begun. The first pool in which a node responds is kept.
-func (w *way) noteResponse(r *httpRequest, response *http.Response) {
+func (w *Way) noteResponse(r *httpRequest, response *http.Response) {
 	p := r.pool
 	p.responses++
 	p.answeredAt, p.lostCall = time.Now(), false
-	if !isFromNode(response) {
+	if !IsFromNode(response) {
 		p.hasSpare = !response.Close
 		return
 	}
@@ -172,14 +173,14 @@ func (w *way) noteResponse(r *httpRequest, response *http.Response) {
 }
 
 // noteNoResponse notes that the caller of r has got no response.
-func (w *way) noteNoResponse(r *httpRequest, timedOut bool) {
+func (w *Way) noteNoResponse(r *httpRequest, timedOut bool) {
 	if r.phase == requestDialing { // it has reached no server
 		r.paid.refund()
 		if r.pool == w.nextPool { // the old connections may be all that the client can get
 			w.pool.lostCall = false
 		}
 	}
-	unheard := r.pool.responses == r.responses && time.Since(r.began) >= minSilence
+	unheard := r.pool.responses == r.responses && time.Since(r.began) >= links.MinSilence
 	if timedOut && unheard && r.phase == requestSent {
 		r.pool.lostCall = true
 	}
@@ -187,14 +188,15 @@ func (w *way) noteNoResponse(r *httpRequest, timedOut bool) {
 
 // dropNextPool retires w.nextPool, if there is one. Calls that are under way there keep their time, because a
 // disk or a line may only be slow.
-func (w *way) dropNextPool() {
+func (w *Way) dropNextPool() {
 	if p := w.nextPool; p != nil {
 		w.nextPool, p.retired = nil, true
 		p.endLingering()
 		go p.closeIdle()
-		time.AfterFunc(w.all.client.cfg.tryTimeout()+slowAfter, p.closeIdle) // for HTTP/2, once those calls have ended
+		time.AfterFunc(w.all.TryTimeout+slowAfter, p.closeIdle) // for HTTP/2, once those calls have ended
 		w.notify()
 	}
 }
 
-func isFromNode(r *http.Response) bool { return r != nil && r.Header.Get(wire.HeaderNode) != "" }
+// IsFromNode reports whether a node has sent r, and not a proxy or another server. r may be nil.
+func IsFromNode(r *http.Response) bool { return r != nil && r.Header.Get(wire.HeaderNode) != "" }

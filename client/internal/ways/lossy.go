@@ -1,4 +1,4 @@
-package client
+package ways
 
 import (
 	"sync/atomic"
@@ -10,10 +10,10 @@ import (
 
 const (
 	lossyFor = time.Minute
-	// quickCopyAfter is the time between copies at a lossy target. A response that takes so long ends that state.
-	quickCopyAfter = 400 * time.Millisecond
-	// quickCopies is how many one renewal gets, and the size of the allowance that pays for their connections.
-	quickCopies = 6
+	// QuickCopyAfter is the time between copies at a lossy target. A response that takes so long ends that state.
+	QuickCopyAfter = 400 * time.Millisecond
+	// QuickCopies is how many one renewal gets, and the size of the allowance that pays for their connections.
+	QuickCopies = 6
 )
 
 // lossiness says whether silence at a target means a lost request, and not a slow node.
@@ -28,7 +28,7 @@ func (l *lossiness) isLossy() bool {
 
 // noteResponse notes a node's response to an urgent request.
 func (l *lossiness) noteResponse(sent time.Time, overtook bool) {
-	if time.Since(sent) >= quickCopyAfter {
+	if time.Since(sent) >= QuickCopyAfter {
 		l.until.Store(nil)
 	} else if overtook {
 		l.until.Store(new(time.Now().Add(lossyFor)))

@@ -1,4 +1,4 @@
-package client
+package ways
 
 import "time"
 
@@ -11,7 +11,7 @@ const (
 )
 
 // connectionBudget limits the connections that a client opens because another one is slow, or slow to open. The
-// node may be overloaded, and a handshake costs it more than many calls. It is guarded by ways.mu.
+// node may be overloaded, and a handshake costs it more than many calls. It is guarded by Set.mu.
 type connectionBudget struct {
 	size   int
 	fullAt time.Time

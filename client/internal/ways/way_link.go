@@ -1,4 +1,4 @@
-package client
+package ways
 
 import (
 	"context"
@@ -7,14 +7,15 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client/internal/fault"
+	"github.com/fencekv/fencekv/client/internal/links"
 	"github.com/fencekv/fencekv/client/internal/nodes"
 	"github.com/fencekv/fencekv/client/internal/traffic"
 )
 
 // This file has the rules by which a way opens, keeps and retires links.
 
-// connect returns the link for a call, or errUseHTTP. Calls that need a new one at the same time share it.
-func (w *way) connect(ctx context.Context, token string, t traffic.Kind, deadline time.Time) (*linkConn, error) {
+// Connect returns the link for a call, or links.ErrUseHTTP. Calls that need a new one at the same time share it.
+func (w *Way) Connect(ctx context.Context, token string, t traffic.Kind, deadline time.Time) (*links.Conn, error) {
 	identity := w.identity(token)
 	w.all.mu.Lock()
 	defer w.all.mu.Unlock()
@@ -27,7 +28,7 @@ func (w *way) connect(ctx context.Context, token string, t traffic.Kind, deadlin
 		}
 		return w.awaitLink(ctx, w.link, t, deadline)
 	}
-	if t != traffic.Ordinary && w.link.conn.lostCall.Load() {
+	if t != traffic.Ordinary && w.link.conn.HasLostCall() {
 		old := w.link
 		w.replaceLink(ctx, t, deadline)
 		if !w.link.serves(identity) {
@@ -37,23 +38,22 @@ func (w *way) connect(ctx context.Context, token string, t traffic.Kind, deadlin
 	return w.link.conn, nil
 }
 
-// currentLink returns the link. It is nil if connect would have to open one, or if it leads to another store.
-func (w *way) currentLink(token string) *linkConn {
-	c := w.all.client
-	if c.cfg.PlainHTTP {
+// CurrentLink returns the link. It is nil if Connect would have to open one, or if it leads to another store.
+func (w *Way) CurrentLink(token string) *links.Conn {
+	if w.all.LinkTransport == nil {
 		return nil
 	}
-	identity, store := w.identity(token), c.nodes.Store()
+	identity, store := w.identity(token), w.all.Nodes.Store()
 	w.all.mu.Lock()
 	defer w.all.mu.Unlock()
-	if w.link.serves(identity) && !nodes.DifferentStores(store, w.link.conn.store) {
+	if w.link.serves(identity) && !nodes.DifferentStores(store, w.link.conn.Store) {
 		return w.link.conn
 	}
 	return nil
 }
 
 // prepareLink begins to open a link that no call needs yet, unless calls wait for another one.
-func (w *way) prepareLink(token string) {
+func (w *Way) prepareLink(token string) {
 	identity := w.identity(token)
 	w.all.mu.Lock()
 	defer w.all.mu.Unlock()
@@ -63,36 +63,35 @@ func (w *way) prepareLink(token string) {
 }
 
 // usesHTTP reports whether calls go over plain HTTP, even if a link could carry them.
-func (w *way) usesHTTP() bool {
+func (w *Way) usesHTTP() bool {
 	w.all.mu.Lock()
 	defer w.all.mu.Unlock()
-	return w.overHTTP || w.all.client.cfg.PlainHTTP
+	return w.overHTTP || w.all.LinkTransport == nil
 }
 
-// replaceIfSilent opens another link if the current one is silent, and waits for it.
-func (w *way) replaceIfSilent(ctx context.Context, t traffic.Kind) {
+// ReplaceIfSilent opens another link if the current one is silent, and waits for it.
+func (w *Way) ReplaceIfSilent(ctx context.Context, t traffic.Kind) {
 	w.all.mu.Lock()
 	defer w.all.mu.Unlock()
-	w.replaceLink(ctx, t, time.Now().Add(w.all.client.cfg.openTimeout()))
+	w.replaceLink(ctx, t, time.Now().Add(w.all.OpenTimeout()))
 }
 
-// dropLink retires a link that is of no use at the moment, so that the next call opens another. If it was slow to
+// DropLink retires a link that is of no use at the moment, so that the next call opens another. If it was slow to
 // open, its node is short of time for handshakes. It then stays unless the budget has a connection.
-func (w *way) dropLink(conn *linkConn) {
+func (w *Way) DropLink(conn *links.Conn) {
 	w.all.mu.Lock()
 	defer w.all.mu.Unlock()
 	if !w.link.isOpen() || w.link.conn != conn {
 		return
 	}
-	quick := conn.opened.Sub(w.link.began) < slowAfter
+	quick := conn.Opened.Sub(w.link.began) < slowAfter
 	if quick || w.spend(traffic.Ordinary, 0) != nil {
-		conn.retire()
+		conn.Retire()
 	}
 }
 
-func (w *way) identity(token string) linkIdentity {
-	c := w.all.client
-	return linkIdentity{token, c.dialer.transport(currentTransport(c.cfg.Transport), w.target)}
+func (w *Way) identity(token string) linkIdentity {
+	return linkIdentity{token, w.all.dialer.transport(CurrentTransport(w.all.LinkTransport), w.Target)}
 }
 
 // linkIdentity is the credential and the certificates of a link. If either changes, calls need a new one.
@@ -103,7 +102,7 @@ type linkIdentity struct {
 
 // The callers of the methods below hold all.mu.
 
-func (w *way) linkState() wayState {
+func (w *Way) linkState() wayState {
 	switch u := w.link; {
 	case u == nil:
 		return wayClosed
@@ -111,9 +110,9 @@ func (w *way) linkState() wayState {
 		return wayOpening
 	case u.conn == nil:
 		return wayClosed
-	case u.conn.retired.Load():
+	case u.conn.IsRetired():
 		return wayRetired
-	case !u.conn.isSilent():
+	case !u.conn.IsSilent():
 		return wayWorking
 	case w.nextLink != nil:
 		return wayReplacing
@@ -123,7 +122,7 @@ func (w *way) linkState() wayState {
 
 // openLink begins an attempt, unless w.link still stands. It returns false if that needs the budget, and this is
 // used up.
-func (w *way) openLink(identity linkIdentity, t traffic.Kind) bool {
+func (w *Way) openLink(identity linkIdentity, t traffic.Kind) bool {
 	state, old := w.linkState(), w.link
 	if old != nil && old.identity != identity {
 		state = wayRetired
@@ -146,35 +145,35 @@ func (w *way) openLink(identity linkIdentity, t traffic.Kind) bool {
 		}
 	}
 	old.retire()
-	w.link = w.startUpgrade(identity, w.all.client.cfg.openTimeout(), paid, func(u *upgrade) {
+	w.link = w.startUpgrade(identity, w.all.OpenTimeout(), paid, func(u *upgrade) {
 		if time.Since(u.began) < slowAfter {
 			paid.refund()
 		}
 		w.leaveCrowd(u)
 	})
-	w.link.inCrowd = t.Follows() && !w.overHTTP && w.all.client.nodes.JoinCrowd(w.target)
+	w.link.inCrowd = t.Follows() && !w.overHTTP && w.all.Nodes.JoinCrowd(w.Target)
 	return true
 }
 
 // leaveCrowd ends the wait for u. If the link was slow to open, the calls that have waited get the time of a whole
 // try on it.
-func (w *way) leaveCrowd(u *upgrade) {
+func (w *Way) leaveCrowd(u *upgrade) {
 	if !u.inCrowd {
 		return
 	}
 	var rest time.Duration
 	if u.conn != nil && time.Since(u.began) >= slowAfter {
-		rest = w.all.client.cfg.tryTimeout()
+		rest = w.all.TryTimeout
 	}
-	w.all.client.nodes.LeaveCrowd(w.target, u.conn != nil, rest)
+	w.all.Nodes.LeaveCrowd(w.Target, u.conn != nil, rest)
 }
 
 // isAdditional reports whether a new link is more than that traffic gets for free. Urgent calls open one at a
 // time, and following needs only one at all.
-func (w *way) isAdditional(t traffic.Kind) bool {
+func (w *Way) isAdditional(t traffic.Kind) bool {
 	if t.Follows() {
 		for other, pair := range w.all.to {
-			if other != w.target && pair.shared.link.isOpen() {
+			if other != w.Target && pair.Shared.link.isOpen() {
 				return true
 			}
 		}
@@ -183,7 +182,7 @@ func (w *way) isAdditional(t traffic.Kind) bool {
 }
 
 // isOpeningLink reports whether calls wait for a link to any target.
-func (all *ways) isOpeningLink() bool {
+func (all *Set) isOpeningLink() bool {
 	for w := range all.each {
 		awaited := !w.overHTTP && w.linkState() == wayOpening
 		if awaited || w.nextLink != nil {
@@ -194,9 +193,9 @@ func (all *ways) isOpeningLink() bool {
 }
 
 // restartIfSlow replaces an attempt for which calls have waited so long that another one may do better.
-func (w *way) restartIfSlow(t traffic.Kind) {
+func (w *Way) restartIfSlow(t traffic.Kind) {
 	old := w.link
-	if w.overHTTP || time.Since(old.began) <= old.timeout || t.Follows() && w.all.client.nodes.IsKept(w.target) {
+	if w.overHTTP || time.Since(old.began) <= old.timeout || t.Follows() && w.all.Nodes.IsKept(w.Target) {
 		return
 	}
 	paid := w.spendOnReplacement(t)
@@ -205,19 +204,19 @@ func (w *way) restartIfSlow(t traffic.Kind) {
 	}
 	old.retire()
 	// With the same time, a node that is only slow would never finish.
-	timeout := min(2*old.timeout, w.all.client.cfg.openTimeout()+traffic.MaxLinger)
+	timeout := min(2*old.timeout, w.all.OpenTimeout()+traffic.MaxLinger)
 	w.link = w.startUpgrade(old.identity, timeout, paid, func(u *upgrade) { w.refundIfServed(u, paid) })
 }
 
 // awaitLink returns the result of u. If that is late, one call pays for all to use plain HTTP.
-func (w *way) awaitLink(ctx context.Context, u *upgrade, t traffic.Kind, deadline time.Time) (*linkConn, error) {
+func (w *Way) awaitLink(ctx context.Context, u *upgrade, t traffic.Kind, deadline time.Time) (*links.Conn, error) {
 	for u.phase != upgradeEnded {
 		if u.phase == upgradeLate && !w.overHTTP && w.spend(t, 0) != nil {
 			w.overHTTP = true
 			w.notify()
 		}
 		if w.overHTTP {
-			return nil, errUseHTTP
+			return nil, links.ErrUseHTTP
 		}
 		if err := w.wait(ctx, deadline); err != nil {
 			return nil, &fault.Error{Err: u.route.Explain(err)}
@@ -229,12 +228,12 @@ func (w *way) awaitLink(ctx context.Context, u *upgrade, t traffic.Kind, deadlin
 // replaceLink opens another link if the current one is silent, and waits for it. The connection may be lost, or a
 // load balancer may have led it to a frozen node. The old link stays in use until the new one works, because the
 // line may only be slow.
-func (w *way) replaceLink(ctx context.Context, t traffic.Kind, deadline time.Time) {
+func (w *Way) replaceLink(ctx context.Context, t traffic.Kind, deadline time.Time) {
 	if state := w.linkState(); state != waySilent && state != wayReplacing {
 		return
 	}
 	old := w.link
-	if time.Since(old.replacingSince) >= minSilence { // otherwise the callers share an attempt
+	if time.Since(old.replacingSince) >= links.MinSilence { // otherwise the callers share an attempt
 		if paid := w.spendOnReplacement(t); paid != nil {
 			old.replacingSince = time.Now()
 			w.startReplacement(old, paid)
@@ -247,8 +246,8 @@ func (w *way) replaceLink(ctx context.Context, t traffic.Kind, deadline time.Tim
 	}
 }
 
-func (w *way) startReplacement(old *upgrade, paid *payment) {
-	next := w.startUpgrade(old.identity, w.all.client.cfg.openTimeout(), paid, func(u *upgrade) {
+func (w *Way) startReplacement(old *upgrade, paid *payment) {
+	next := w.startUpgrade(old.identity, w.all.OpenTimeout(), paid, func(u *upgrade) {
 		if u.conn != nil && w.link == old {
 			old.retire()
 			w.link = u
@@ -256,17 +255,17 @@ func (w *way) startReplacement(old *upgrade, paid *payment) {
 		w.refundIfServed(u, paid)
 	})
 	w.nextLink = next
-	go next.cancelUnless(old.conn.isSilent)
+	go next.cancelUnless(old.conn.IsSilent)
 }
 
 // spendOnReplacement leaves the budget's last connection for other targets, if there are any.
-func (w *way) spendOnReplacement(t traffic.Kind) *payment {
-	return w.spend(t, min(len(w.all.client.nodes.All())-1, 1))
+func (w *Way) spendOnReplacement(t traffic.Kind) *payment {
+	return w.spend(t, min(len(w.all.Nodes.All())-1, 1))
 }
 
 // refundIfServed refunds a replacement on which a node responds to a call quickly. The Upgrade is too little
 // proof, because a node that can serve no call may still accept links.
-func (w *way) refundIfServed(u *upgrade, paid *payment) {
+func (w *Way) refundIfServed(u *upgrade, paid *payment) {
 	left := slowAfter - time.Since(u.began)
 	if u.conn == nil || left <= 0 {
 		return
@@ -274,7 +273,7 @@ func (w *way) refundIfServed(u *upgrade, paid *payment) {
 	time.AfterFunc(left, func() {
 		w.all.mu.Lock()
 		defer w.all.mu.Unlock()
-		if u.conn.hasResponded() {
+		if u.conn.HasResponded() {
 			paid.refund()
 		}
 	})
@@ -282,7 +281,7 @@ func (w *way) refundIfServed(u *upgrade, paid *payment) {
 
 // startUpgrade begins an attempt that depends on no caller's context. At its end, onEnd runs under all.mu. The new
 // link is retired unless the attempt is w.link after that.
-func (w *way) startUpgrade(identity linkIdentity, timeout time.Duration, paid *payment, onEnd func(*upgrade)) *upgrade {
+func (w *Way) startUpgrade(identity linkIdentity, timeout time.Duration, paid *payment, onEnd func(*upgrade)) *upgrade {
 	u := &upgrade{way: w, identity: identity, began: time.Now(), timeout: timeout}
 	u.ctx, u.cancel = context.WithTimeout(context.Background(), timeout+traffic.MaxLinger)
 	go func() {
@@ -294,7 +293,7 @@ func (w *way) startUpgrade(identity linkIdentity, timeout time.Duration, paid *p
 		if u.phase == upgradeDialing { // it has reached no server
 			paid.refund()
 		} else if dropped && !w.overHTTP {
-			w.all.client.nodes.Backoff.NoteOverload()
+			w.all.Nodes.Backoff.NoteOverload()
 		}
 		u.phase, u.upgradeResult = upgradeEnded, result
 		onEnd(u)
@@ -302,7 +301,7 @@ func (w *way) startUpgrade(identity linkIdentity, timeout time.Duration, paid *p
 			w.nextLink = nil
 		}
 		if w.link == u {
-			w.overHTTP = errors.Is(u.err, errUseHTTP)
+			w.overHTTP = errors.Is(u.err, links.ErrUseHTTP)
 		} else {
 			u.retire()
 		}

@@ -1,4 +1,16 @@
-package client
+// Package links is the client's end of a link: one connection to a node, which many calls share. Package
+// httpapi/wire/link has the protocol.
+//
+// [Open] takes a connection after its Upgrade. For each try, [Call.Reset] binds a [Call] to that [Conn], and
+// [Call.SendCompact] or [Call.SendRequest] sends it and waits for the beginning of the response.
+//
+//   - Deadlines. A link has one timer for all its calls. A caller that gives up sends a Cancel. Its call keeps its
+//     place until the node ends it, so both ends count the same.
+//   - Lanes divide the places of a link, so writes and watches can't keep out a release. A call waits for a place,
+//     unless it may take hours. It then fails with [ErrUseHTTP].
+//   - Silence. While the node owes a response, pings find out whether it still runs. A link closes if they get no
+//     response, or if it is idle. Its owner decides whether to replace it earlier, see [Conn.IsSilent].
+package links
 
 import (
 	"context"
@@ -6,6 +18,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,20 +30,29 @@ import (
 const (
 	// pingInterval is how long a node may be silent while it owes an answer. Then it gets a ping.
 	pingInterval = time.Second
-	// minSilence is the shortest silence that makes a link suspect when a call runs out of time.
-	minSilence = 200 * time.Millisecond
-	// minLinkAge is how long a link stays in use although its node has no leader. Without it, each
-	// call would open a connection during an election.
-	minLinkAge = time.Second
 	// deadlineStep is the least time between two searches for calls that are out of time.
 	deadlineStep = 10 * time.Millisecond
 )
 
-var errAborted = errors.New("the node did not finish its response")
+// MinSilence is the shortest silence that makes a connection suspect when a call runs out of time.
+const MinSilence = 200 * time.Millisecond
+
+// IdleTimeout is how long an unused connection stays open. It is shorter than the server's, so that
+// a write does not hit a connection that the server has just closed.
+const IdleTimeout = time.Minute
+
+var (
+	// ErrUseHTTP means that nothing was sent, and the call must be a plain HTTP request instead.
+	ErrUseHTTP = errors.New("the call can't use a link")
+	// ErrRetired means that the link takes no more calls. Another one may.
+	ErrRetired = errors.New("the connection accepts no more calls")
+
+	errAborted = errors.New("the node did not finish its response")
+)
 
 // lane is a share of a link's limits. Calls of one sort can't take the places of the others.
 type lane struct {
-	calls, bytes int           // that are free; guarded by linkConn.mu
+	calls, bytes int           // that are free; guarded by Conn.mu
 	freed        chan struct{} // wakes one call that waits for a place
 }
 
@@ -38,7 +60,7 @@ func newLane(eighthsOfCalls, eighthsOfBytes int) lane {
 	return lane{calls: link.MaxCalls / 8 * eighthsOfCalls, bytes: link.MaxBytes / 8 * eighthsOfBytes, freed: make(chan struct{}, 1)}
 }
 
-func (l *lane) fits(call *linkCall) bool { return l.calls > 0 && l.bytes >= call.cost }
+func (l *lane) fits(call *Call) bool { return l.calls > 0 && l.bytes >= call.cost }
 
 func (l *lane) wakeOne() {
 	select {
@@ -47,18 +69,18 @@ func (l *lane) wakeOne() {
 	}
 }
 
-// linkConn is the client's end of a link. It matches answers with calls, and ends the calls that
+// Conn is the client's end of a link. It matches answers with calls, and ends the calls that
 // get none.
-type linkConn struct {
-	frames      *link.Conn
-	store       string // ID of the node's store; empty if the node names none
-	opened      time.Time
-	maxQuiet    int         // value of quiet at which the link counts as broken
-	retired     atomic.Bool // it accepts no more calls; changes only under mu
-	way         *way        // set before the first call
-	lostCall    atomic.Bool // one has timed out, and nothing has arrived since it was sent; changes only under mu
-	lacksConfig atomic.Bool // the node is older than 0.7.0, and serves configuration only over plain HTTP
-	spare       sync.Pool   // of *linkCall, see Answer.recycle
+type Conn struct {
+	Store  string // ID of the node's store; empty if the node names none
+	Opened time.Time
+	// LacksConfig notes that the node is older than 0.7.0, and serves configuration only over plain HTTP.
+	LacksConfig atomic.Bool
+
+	frames   *link.Conn
+	maxQuiet int         // value of quiet at which the link counts as broken
+	retired  atomic.Bool // it accepts no more calls; changes only under mu
+	lostCall atomic.Bool // one has timed out, and nothing has arrived since it was sent; changes only under mu
 
 	holders  lane // renewals and releases
 	compact  lane // other compact calls
@@ -67,10 +89,10 @@ type linkConn struct {
 
 	mu         sync.Mutex // guards the fields below
 	node       *link.Node
-	calls      map[uint32]*linkCall // that the node has not ended; nil after close
-	wanted     int                  // calls whose caller has not given up
-	unanswered int                  // calls whose answer is due and has not begun
-	crowded    bool                 // the newest call began while another had no answer
+	calls      map[uint32]*Call // that the node has not ended; nil after close
+	wanted     int              // calls whose caller has not given up
+	unanswered int              // calls whose answer is due and has not begun
+	crowded    bool             // the newest call began while another had no answer
 	lastID     uint32
 	received   uint64      // number of frames
 	responded  bool        // to any call
@@ -88,13 +110,14 @@ type linkConn struct {
 
 type roundTrip struct{ sent, answered time.Time }
 
-// newLinkConn waits for the node's first frame, which proves that frames get through.
-func newLinkConn(frames *link.Conn, store string, tryTimeout time.Duration) (*linkConn, error) {
-	c := &linkConn{
-		frames: frames, store: store, maxQuiet: 2 + max(3, int(tryTimeout/pingInterval)), node: new(link.Node), calls: make(map[uint32]*linkCall),
-		holders: newLane(2, 1), compact: newLane(3, 2), waits: newLane(2, 1), requests: newLane(1, 4), opened: time.Now(),
+// Open returns the link that writes to conn and reads from body. It waits for the node's first frame, which proves
+// that frames get through. The node gets about tryTimeout to respond to a ping.
+func Open(conn net.Conn, body io.Reader, store string, tryTimeout time.Duration) (*Conn, error) {
+	frames := link.NewConn(conn, &growingReader{from: body})
+	c := &Conn{
+		frames: frames, Store: store, maxQuiet: 2 + max(3, int(tryTimeout/pingInterval)), node: new(link.Node), calls: make(map[uint32]*Call),
+		holders: newLane(2, 1), compact: newLane(3, 2), waits: newLane(2, 1), requests: newLane(1, 4), Opened: time.Now(),
 	}
-	c.spare.New = func() any { return &linkCall{done: make(chan struct{}, 1)} }
 	f, err := frames.Read()
 	if err == nil && (f.Kind != link.KindNode || c.node.Parse(f.Payload) != nil) {
 		err = link.ErrProtocol
@@ -113,7 +136,7 @@ func newLinkConn(frames *link.Conn, store string, tryTimeout time.Duration) (*li
 
 // start queues the first frame of a call. It reports whether the call is alone on the link.
 // Then the connection is empty, and the caller must call Flush, which won't have to wait.
-func (c *linkConn) start(ctx context.Context, call *linkCall, kind link.Kind, payload []byte) (alone bool, err error) {
+func (c *Conn) start(ctx context.Context, call *Call, kind link.Kind, payload []byte) (alone bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := c.awaitPlace(ctx, call); err != nil {
@@ -130,25 +153,14 @@ func (c *linkConn) start(ctx context.Context, call *linkCall, kind link.Kind, pa
 	return alone, nil
 }
 
-// tryQueue queues a compact call if it has a place at once. The caller must flush it.
-func (c *linkConn) tryQueue(call *linkCall, payload []byte) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.retired.Load() || !call.lane.fits(call) {
-		return false
-	}
-	c.queue(call, link.KindCall, payload)
-	return true
-}
-
 // queue gives call its place and its ID, and queues its first frame. It needs c.mu.
-func (c *linkConn) queue(call *linkCall, kind link.Kind, payload []byte) {
+func (c *Conn) queue(call *Call, kind link.Kind, payload []byte) {
 	for c.lastID++; c.lastID == 0 || c.calls[c.lastID] != nil; {
 		c.lastID++
 	}
 	call.id, call.received = c.lastID, c.received
 	if c.askedAt.IsZero() && !call.unhurried {
-		c.askedAt = call.answer.Sent
+		c.askedAt = call.sent
 	}
 	call.lane.calls--
 	call.lane.bytes -= call.cost
@@ -167,19 +179,19 @@ func (c *linkConn) queue(call *linkCall, kind link.Kind, payload []byte) {
 }
 
 // awaitPlace waits until the lane of call has a place for it. Meanwhile it unlocks c.mu.
-func (c *linkConn) awaitPlace(ctx context.Context, call *linkCall) error {
+func (c *Conn) awaitPlace(ctx context.Context, call *Call) error {
 	for lane, waited := call.lane, false; ; waited = true {
 		switch {
 		case c.retired.Load():
 			lane.wakeOne()
-			return &fault.Error{Err: errRetired}
+			return &fault.Error{Err: ErrRetired}
 		case lane.fits(call):
 			if waited {
 				lane.wakeOne()
 			}
 			return nil
 		case lane == &c.waits: // its places may be taken for hours
-			return errUseHTTP
+			return ErrUseHTTP
 		}
 		c.mu.Unlock()
 		err := fault.Await(ctx, lane.freed, call.deadline)
@@ -190,7 +202,7 @@ func (c *linkConn) awaitPlace(ctx context.Context, call *linkCall) error {
 	}
 }
 
-func (c *linkConn) readLoop() {
+func (c *Conn) readLoop() {
 	for {
 		f, err := c.frames.Read()
 		c.mu.Lock()
@@ -206,45 +218,58 @@ func (c *linkConn) readLoop() {
 	}
 }
 
-// retire closes the link as soon as nobody needs its calls.
-func (c *linkConn) retire() {
+// Retire closes the link as soon as nobody needs its calls.
+func (c *Conn) Retire() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.retired.Store(true)
 	c.closeIfUnused()
 }
 
-// isSilent reports whether a call was sent some time ago, and nothing has arrived since.
-func (c *linkConn) isSilent() bool {
+// IsRetired reports whether the link takes no more calls.
+func (c *Conn) IsRetired() bool { return c.retired.Load() }
+
+// HasLostCall reports whether a call has timed out, and nothing has arrived since it was sent.
+func (c *Conn) HasLostCall() bool { return c.lostCall.Load() }
+
+// Flush sends the calls of TryQueue, without waiting.
+func (c *Conn) Flush() { c.frames.FlushSoon() }
+
+// DelayDeadlines lets the link see the deadlines of its calls only after d. Tests imitate a pause of the process
+// with it.
+func (c *Conn) DelayDeadlines(d time.Duration) { c.expirer.Reset(d) }
+
+// IsSilent reports whether a call was sent some time ago, and nothing has arrived since.
+func (c *Conn) IsSilent() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.lostCall.Load() || !c.askedAt.IsZero() && time.Since(c.askedAt) >= minSilence
+	return c.lostCall.Load() || !c.askedAt.IsZero() && time.Since(c.askedAt) >= MinSilence
 }
 
-// isHeardSince reports whether a node that is followed has sent anything since t.
-func (c *linkConn) isHeardSince(t time.Time) bool {
+// IsHeardSince reports whether a node that is followed has sent anything since t.
+func (c *Conn) IsHeardSince(t time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return !c.heardAt.Before(t)
 }
 
-// hasResponded reports whether the node has begun a response to any call.
-func (c *linkConn) hasResponded() bool {
+// HasResponded reports whether the node has begun a response to any call.
+func (c *Conn) HasResponded() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.responded
 }
 
-// nodeName returns the name of the node at the other end.
-func (c *linkConn) nodeName() string {
+// NodeName returns the name of the node at the other end.
+func (c *Conn) NodeName() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.node.Name
 }
 
-// advancedTo returns when the node last worked towards a renewal that was sent at that time. If a later one has
+// AdvancedTo returns when the node last worked towards a renewal that was sent at that time. If a later one has
 // overtaken it, or c is nil, the result is zero.
-func (c *linkConn) advancedTo(sent time.Time) time.Time {
+func (c *Conn) AdvancedTo(sent time.Time) time.Time {
 	if c == nil {
 		return time.Time{}
 	}
@@ -257,14 +282,14 @@ func (c *linkConn) advancedTo(sent time.Time) time.Time {
 }
 
 // expireCalls ends the calls whose deadline has passed.
-func (c *linkConn) expireCalls() {
+func (c *Conn) expireCalls() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
 	c.expireAt = time.Time{}
 	for _, call := range c.calls {
-		if !call.deadline.After(now) && call.received != c.received && call.lastDeadline.After(now) {
-			call.deadline = call.lastDeadline
+		if !call.deadline.After(now) && call.received != c.received && call.LastDeadline.After(now) {
+			call.deadline = call.LastDeadline
 		}
 		if !call.deadline.After(now) {
 			c.abandon(call, fault.TimeoutAt(call.deadline))
@@ -276,7 +301,7 @@ func (c *linkConn) expireCalls() {
 
 // checkSilence closes a link that is idle, or whose node doesn't answer a ping. It counts its own
 // runs instead of the time, so that a pause of this process doesn't look like a silent node.
-func (c *linkConn) checkSilence() {
+func (c *Conn) checkSilence() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.unanswered > 0 && !fault.Overslept(c.pingerDue) { // otherwise the response may be waiting to be read
@@ -285,7 +310,7 @@ func (c *linkConn) checkSilence() {
 	if len(c.calls) == 0 {
 		c.idle++
 	}
-	if c.calls == nil || c.quiet >= c.maxQuiet || c.idle >= int(idleTimeout/pingInterval) {
+	if c.calls == nil || c.quiet >= c.maxQuiet || c.idle >= int(IdleTimeout/pingInterval) {
 		c.close(fault.ErrSilent)
 		return
 	}
@@ -302,7 +327,7 @@ func (c *linkConn) checkSilence() {
 
 // wakePinger makes sure that checkSilence runs. For a patient call the ping follows after exactly one interval, so
 // that a busy node can respond to it before a report gets a copy.
-func (c *linkConn) wakePinger(isPatient bool) {
+func (c *Conn) wakePinger(isPatient bool) {
 	restarts := isPatient && c.quiet == 0
 	if restarts {
 		c.quiet = 1
@@ -313,7 +338,7 @@ func (c *linkConn) wakePinger(isPatient bool) {
 	}
 }
 
-func (c *linkConn) receive(f link.Frame) error {
+func (c *Conn) receive(f link.Frame) error {
 	c.received++
 	c.quiet, c.askedAt = 0, time.Time{}
 	if c.follows {
@@ -347,21 +372,21 @@ func (c *linkConn) receive(f link.Frame) error {
 	return nil
 }
 
-func (c *linkConn) beginAnswer(call *linkCall, f link.Frame) error {
+func (c *Conn) beginAnswer(call *Call, f link.Frame) error {
 	switch {
 	case f.Kind == link.KindReject:
-		call.wake(&fault.Error{Err: errRetired})
-		c.end(call, errRetired)
+		call.wake(&fault.Error{Err: ErrRetired})
+		c.end(call, ErrRetired)
 	case f.Kind == link.KindResult && call.over: // too late; call.done has had its one value
 		c.end(call, io.EOF)
 	case f.Kind == link.KindResult && call.stream == nil:
-		if err := call.result.Parse(f.Payload, call.op); err != nil {
+		if err := call.Result.Parse(f.Payload, call.op); err != nil {
 			return err
 		}
 		if call.op == link.Renew {
-			c.renewed = roundTrip{call.answer.Sent, time.Now()}
+			c.renewed = roundTrip{call.sent, time.Now()}
 		}
-		call.answer.compact, call.node, call.woken = call, c.node, true
+		call.compact, call.Node, call.woken = true, c.node, true
 		c.end(call, io.EOF)
 		call.done <- struct{}{} // last, because the caller may recycle call at once
 	case f.Kind == link.KindResponse:
@@ -380,7 +405,7 @@ func (c *linkConn) beginAnswer(call *linkCall, f link.Frame) error {
 	return nil
 }
 
-func (c *linkConn) noteAnswer(call *linkCall) {
+func (c *Conn) noteAnswer(call *Call) {
 	if !call.answered && !call.unhurried {
 		c.unanswered--
 	}
@@ -388,7 +413,7 @@ func (c *linkConn) noteAnswer(call *linkCall) {
 }
 
 // end forgets a call that the node has ended.
-func (c *linkConn) end(call *linkCall, err error) {
+func (c *Conn) end(call *Call, err error) {
 	delete(c.calls, call.id)
 	c.wakePinger(false)
 	c.noteAnswer(call)
@@ -400,12 +425,12 @@ func (c *linkConn) end(call *linkCall, err error) {
 }
 
 // abandon tells the node that nobody waits for call. It keeps its place until the node ends it.
-func (c *linkConn) abandon(call *linkCall, err error) {
+func (c *Conn) abandon(call *Call, err error) {
 	if call.over {
 		return
 	}
 	timedOut := errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, fault.ErrPaused)
-	if timedOut && call.received == c.received && time.Since(call.answer.Sent) >= minSilence {
+	if timedOut && call.received == c.received && time.Since(call.sent) >= MinSilence {
 		c.lostCall.Store(true)
 	}
 	c.frames.Send(link.Frame{Kind: link.KindCancel, ID: call.id})
@@ -414,21 +439,21 @@ func (c *linkConn) abandon(call *linkCall, err error) {
 }
 
 // expireBy makes sure that expireCalls runs at the deadline or before.
-func (c *linkConn) expireBy(deadline time.Time) {
+func (c *Conn) expireBy(deadline time.Time) {
 	if c.expireAt.IsZero() || deadline.Before(c.expireAt) {
 		c.expireAt = deadline
 		c.expirer.Reset(max(time.Until(deadline), deadlineStep))
 	}
 }
 
-func (c *linkConn) closeIfUnused() {
+func (c *Conn) closeIfUnused() {
 	if c.wanted == 0 && c.retired.Load() {
-		c.close(errRetired)
+		c.close(ErrRetired)
 	}
 }
 
 // close closes the connection. The outcome of its calls is unknown.
-func (c *linkConn) close(err error) {
+func (c *Conn) close(err error) {
 	c.retired.Store(true)
 	c.frames.Close()
 	c.pinger.Stop()
