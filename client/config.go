@@ -334,7 +334,8 @@ func (c *Client) newRequestBase(ctx context.Context, op *Call) (seenRevision, er
 	}
 	seen := c.seen
 	c.mu.Unlock()
-	if seen.isFresh() {
+	// A starved client has no request to spare. If its base is too old, the store says so.
+	if seen.isFresh() || seen.known && op.traffic == traffic.Patient && c.nodes.Backoff.IsStarved() {
 		return seen, nil
 	}
 	status, a, err := doJSON[wire.Status](ctx, c, c.statusCall(op))

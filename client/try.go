@@ -47,10 +47,25 @@ func (c *Client) try(ctx context.Context, op *Call, endpoint nodes.Target) (*Ans
 		}
 	}
 	a, err := c.tryNow(ctx, op, endpoint)
-	if op.traffic.Follows() && a == nil && fault.BlamesNode(ctx, err) && !errors.Is(err, fault.ErrLoginToken) {
+	switch {
+	case !op.traffic.Follows() || !fault.BlamesNode(ctx, err) || errors.Is(err, fault.ErrLoginToken):
+	case a == nil:
 		c.nodes.Backoff.NoteSilence(endpoint, err)
+	case op.responseOf(a) == nodes.Unserved:
+		c.nodes.Backoff.NoteUnserved(endpoint, err)
 	}
 	return a, err
+}
+
+// responseOf returns what a response to op shows about its node.
+func (op *Call) responseOf(a *Answer) nodes.Response {
+	switch {
+	case a.Status >= http.StatusInternalServerError || a.Status == http.StatusTooManyRequests:
+		return nodes.Unserved
+	case op.Path == wire.RouteStatus:
+		return nodes.Alive
+	}
+	return nodes.Served
 }
 
 // tryNow is try without the backoff.
@@ -151,7 +166,7 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint nodes.Target, t
 	case err == nil && call.HasResult():
 		c.learnRevision(call.Conn.Store, call.Result.Revision)
 		c.nodes.Learn(endpoint, call.Conn.Store, call.Node.Leader)
-		c.nodes.Backoff.NoteResponse(endpoint, true)
+		c.nodes.Backoff.NoteResponse(endpoint, nodes.Served)
 		return &call.answer, nil
 	case err == nil:
 		var done func()
@@ -206,7 +221,7 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint nodes.Target, t
 	if err := c.checkSender(op, endpoint, response); err != nil {
 		return nil, err
 	}
-	c.nodes.Backoff.NoteResponse(endpoint, a.Status < http.StatusInternalServerError && a.Status != http.StatusTooManyRequests)
+	c.nodes.Backoff.NoteResponse(endpoint, op.responseOf(a))
 	if op.Sink != nil && a.Status/100 == 2 {
 		if op.Endpoint == "" {
 			c.nodes.Learn(endpoint, a.Header.Get(wire.HeaderStore), "")

@@ -20,19 +20,40 @@ const (
 	MaxPatientPause = 5 * time.Second
 )
 
+// starvedAfter is how long following may go unserved before it sends no more than it does at rest. No election
+// takes that long.
+const starvedAfter = 15 * time.Second
+
+// Response says what a response shows about a node.
+type Response int
+
+const (
+	// Served means that the node has decided on a call, even if it has refused it.
+	Served Response = iota
+	// Unserved means that it is busy or has no leader.
+	Unserved
+	// Alive only means that it runs. Such a node has a status, and opens links.
+	Alive
+)
+
 // Backoff paces the patient tries at silent targets, because each needs a new connection. A target is
 // silent from a patient try that got no response until a node responds there. So the first failover has no pause,
 // and an election is waited out on the connections that exist.
+//
+// A client is starved once no call has been served for starvedAfter since following failed. Then a target that
+// responds without serving is silent too, and each pause is about as long as the time between two renewals.
 type Backoff struct {
 	chooser *Chooser
-	active  atomic.Bool // there is a silent target or a pause; spares each response the lock
+	active  atomic.Bool // following has failed since the last success, or a target is silent; spares each response the lock
 
 	mu        sync.Mutex     // guards the fields below
 	silent    []silentTarget // the one that was tried longest ago is first
 	pause     time.Duration  // the last one, without jitter; 0 after a success
 	jittered  time.Duration
 	until     time.Time // when that ends
+	admitted  Target    // whose try has begun it
 	droppedAt time.Time // see NoteOverload
+	failedAt  time.Time // following's first failure since a call was served; zero without one
 	quiet     context.Context
 	responded context.CancelFunc // ends quiet when a silent target responds
 }
@@ -41,6 +62,13 @@ type silentTarget struct {
 	Target
 	err *fault.Error // of its last try
 	at  time.Time
+
+	responds bool // but it doesn't serve
+}
+
+// isDown reports whether the target has closed or refused a connection. To try it again costs no node any work.
+func (s silentTarget) isDown() bool {
+	return !s.responds && !errors.Is(s.err, context.DeadlineExceeded) && !errors.Is(s.err, fault.ErrSilent)
 }
 
 func newBackoff(c *Chooser) *Backoff {
@@ -59,7 +87,7 @@ func (b *Backoff) Admit(t Target) error {
 	defer b.mu.Unlock()
 	b.forgetRemoved()
 	i := b.index(t)
-	if i < 0 || b.chooser.IsKept(t) { // that one needs no further dial
+	if i < 0 || b.chooser.IsKept(t) && !b.silent[i].responds { // that one needs no further dial
 		return nil
 	}
 	last := b.silent[i]
@@ -69,7 +97,10 @@ func (b *Backoff) Admit(t Target) error {
 	b.silent = append(b.silent[1:], last)
 	b.pause = min(max(2*b.pause, minPatientPause), MaxPatientPause)
 	b.jittered = b.pause - rand.N(b.pause/2)
-	b.until = time.Now().Add(b.jittered)
+	if b.isStarvedLocked() && !b.allDown() {
+		b.jittered = MaxPatientPause - rand.N(MaxPatientPause/5)
+	}
+	b.until, b.admitted = time.Now().Add(b.jittered), t
 	return nil
 }
 
@@ -81,25 +112,45 @@ func (b *Backoff) NoteSilence(t Target, err error) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.remove(t) && errors.Is(err, context.DeadlineExceeded) { // its handshake may still end during the pause
+	b.noteFailure()
+	wasSilent, now := b.remove(t), silentTarget{Target: t, err: unanswered, at: time.Now()}
+	b.silent = append(b.silent, now)
+	switch {
+	case !wasSilent:
+	case errors.Is(err, context.DeadlineExceeded): // its handshake may still end during the pause
 		b.until = later(b.until, time.Now().Add(b.jittered))
+	case t == b.admitted && now.isDown() && b.isStarvedLocked() && !b.allDown(): // a dead node takes no turn from those that run
+		b.until = time.Time{}
 	}
-	b.silent = append(b.silent, silentTarget{t, unanswered, time.Now()})
-	b.active.Store(true)
 }
 
-// NoteResponse notes that a node has responded at t, to any call. served is false if it is busy or has no leader.
-func (b *Backoff) NoteResponse(t Target, served bool) {
+// NoteUnserved notes a patient try whose response was Unserved, and said err.
+func (b *Backoff) NoteUnserved(t Target, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.noteFailure(); b.isStarvedLocked() {
+		b.remove(t)
+		b.silent = append(b.silent, silentTarget{Target: t, err: &fault.Error{Err: err}, at: time.Now(), responds: true})
+	}
+}
+
+// NoteResponse notes that a node has responded at t, to any call.
+func (b *Backoff) NoteResponse(t Target, r Response) {
 	if !b.active.Load() {
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if served {
-		b.pause = 0
+	switch i := b.index(t); {
+	case r == Served:
+		b.pause, b.failedAt = 0, time.Time{}
+	case b.allDown(): // the cluster has just returned, and has an election ahead
+		b.failedAt = time.Time{}
+	case b.isStarvedLocked() && (r == Unserved || i >= 0 && b.silent[i].responds): // no news
+		return
 	}
 	wasSilent := b.remove(t)
-	b.active.Store(len(b.silent) > 0 || b.pause > 0)
+	b.active.Store(len(b.silent) > 0 || b.pause > 0 || !b.failedAt.IsZero())
 	if !wasSilent {
 		return
 	}
@@ -126,9 +177,15 @@ func (b *Backoff) isAnotherDown(t Target) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.ContainsFunc(b.silent, func(s silentTarget) bool {
-		timedOut := errors.Is(s.err, context.DeadlineExceeded) || errors.Is(s.err, fault.ErrSilent)
-		return s.Target != t && !timedOut && time.Since(s.at) < traffic.MaxLinger
+		return s.Target != t && s.isDown() && time.Since(s.at) < traffic.MaxLinger
 	})
+}
+
+// IsStarved reports whether the client is.
+func (b *Backoff) IsStarved() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.isStarvedLocked()
 }
 
 // AllSilent reports whether no target is known to respond.
@@ -163,6 +220,24 @@ func (b *Backoff) Wait(ctx context.Context, usual time.Duration) {
 }
 
 // The callers of the methods below hold b.mu.
+
+func (b *Backoff) noteFailure() {
+	if b.failedAt.IsZero() {
+		b.failedAt = time.Now()
+	}
+	b.active.Store(true)
+}
+
+func (b *Backoff) isStarvedLocked() bool {
+	return !b.failedAt.IsZero() && time.Since(b.failedAt) >= starvedAfter
+}
+
+func (b *Backoff) allDown() bool {
+	return !slices.ContainsFunc(b.chooser.followable(), func(t Target) bool {
+		i := b.index(t)
+		return i < 0 || !b.silent[i].isDown()
+	})
+}
 
 func (b *Backoff) allSilentLocked() bool {
 	return !slices.ContainsFunc(b.chooser.followable(), func(t Target) bool { return b.index(t) < 0 })

@@ -164,7 +164,7 @@ func TestSilentTargetsTakeTurns(t *testing.T) {
 				t.Errorf("pause %d took %s, want %s to %s", i, pause, longest/2, longest)
 			}
 		}
-		b.NoteResponse(n1, true)
+		b.NoteResponse(n1, nodes.Served)
 		if err := b.Admit(n1); err != nil || b.AllSilent() {
 			t.Errorf("after a response: got %v, all silent: %t", err, b.AllSilent())
 		}

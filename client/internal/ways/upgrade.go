@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client/internal/links"
+	"github.com/fencekv/fencekv/client/internal/nodes"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 	"github.com/fencekv/fencekv/internal/sys/envproxy"
@@ -95,7 +96,7 @@ func (u *upgrade) run() upgradeResult {
 		var opened *links.Conn
 		if opened, err = links.Open(conn, response.Body, response.Header.Get(wire.HeaderStore), all.TryTimeout); err == nil {
 			keepOpen()
-			all.Nodes.Backoff.NoteResponse(endpoint, false) // the call that wanted the link may have given up
+			all.Nodes.Backoff.NoteResponse(endpoint, nodes.Alive) // the call that wanted the link may have given up
 			return upgradeResult{conn: opened}
 		}
 	default:
