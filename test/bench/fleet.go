@@ -35,6 +35,7 @@ type fleetOptions struct {
 	exec          string   // binary; empty for that of the nodes
 	nodeCPUs      string
 	instanceCPUs  string
+	busyLoops     int           // beside the nodes
 	followerFirst bool          // among the endpoints; otherwise the leader
 	ramp          time.Duration // of the start
 	bound         time.Duration // of a recovery
@@ -63,6 +64,7 @@ func (o *options) addFleetFlags(f *flag.FlagSet, command string) {
 	f.StringVar(&o.fleet.exec, "exec", "", "fencekv `binary` for a fleet of exec --watch (default: that of -fencekv)")
 	f.StringVar(&o.fleet.nodeCPUs, "node-cpus", "0", "`processors` of the nodes under a fleet, as for taskset -c")
 	f.StringVar(&o.fleet.instanceCPUs, "instance-cpus", "1", "`processors` of a fleet's instances")
+	f.IntVar(&o.fleet.busyLoops, "busy-loops", 0, "`number` of busy loops that share the nodes' processors once a fleet has started")
 	f.BoolVar(&o.fleet.followerFirst, "follower-first", false, "make a follower the first endpoint of a fleet, instead of the leader")
 	f.DurationVar(&o.fleet.ramp, "ramp", 0, "spread the start of a fleet over this time, which counts towards -bound (default: all at once)")
 	f.DurationVar(&o.fleet.bound, "bound", time.Minute, "how long a fleet may take to recover")
@@ -74,6 +76,9 @@ func (o *fleetOptions) check() error {
 	}
 	if o.changes < 1 {
 		return errors.New("-changes must be 1 or more")
+	}
+	if o.busyLoops < 0 {
+		return errors.New("-busy-loops must not be negative")
 	}
 	if o.ramp < 0 || o.bound <= o.ramp {
 		return errors.New("-ramp must not be negative, and -bound must be above it")

@@ -61,6 +61,8 @@ func (r *fleetRun) measure(ctx context.Context, keys *credentials) error {
 			r.instances.kill()
 		}
 	}()
+	ctx, endLoops := context.WithCancel(ctx)
+	defer endLoops()
 	r.version = 1
 	if err := r.awaitBystander(ctx); err != nil {
 		return err
@@ -105,7 +107,10 @@ func (r *fleetRun) start(ctx context.Context) (err error) {
 		return err
 	}
 	r.set(openConnections, float64(now.Open)/float64(r.plan.Instances))
-	return r.endPhase(before)
+	if err := r.endPhase(before); err != nil {
+		return err
+	}
+	return r.slowNodesDown(ctx)
 }
 
 func (r *fleetRun) idle(ctx context.Context) error {
@@ -132,7 +137,7 @@ func (r *fleetRun) idle(ctx context.Context) error {
 
 // failover lasts at least as long as a lock, because only then is it certain that the lock was renewed.
 func (r *fleetRun) failover(ctx context.Context) error {
-	leader, _, err := r.store.leader(ctx)
+	leader, term, err := r.store.leader(ctx)
 	if err != nil {
 		return err
 	}
@@ -149,7 +154,15 @@ func (r *fleetRun) failover(ctx context.Context) error {
 		return err
 	}
 	r.setBool(leaderWasFirst, leader == r.firstNode)
-	return r.endPhase(before)
+	if err := r.endPhase(before); err != nil {
+		return err
+	}
+	if _, now, err := r.store.leader(ctx); err == nil {
+		r.set(newTerms, float64(now-term))
+	} else {
+		r.setMissed(newTerms, "no leader")
+	}
+	return nil
 }
 
 func (r *fleetRun) restart(ctx context.Context) error {

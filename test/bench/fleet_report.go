@@ -18,6 +18,7 @@ type quantity struct {
 var (
 	outageDials     = quantity{"dials in 15 s of outage", 0}
 	leaderWasFirst  = quantity{"the killed leader was the first endpoint", 0}
+	newTerms        = quantity{"new terms of Raft", 0}
 	writtenSeconds  = quantity{"s until the bystander has written the change", 2}
 	changeSeconds   = quantity{"s until all instances have the change", 2}
 	slowestSeconds  = quantity{"the same for the slowest change", 2}
@@ -35,7 +36,7 @@ var (
 	memoryMegabytes = quantity{"resident MB of the largest node", 0}
 
 	quantities = []quantity{ // in the order of the report
-		outageDials, leaderWasFirst, writtenSeconds, changeSeconds, slowestSeconds, rolloutSeconds, newConnections, listedSeconds,
+		outageDials, leaderWasFirst, newTerms, writtenSeconds, changeSeconds, slowestSeconds, rolloutSeconds, newConnections, listedSeconds,
 		calmSeconds, allConnections, openConnections, losses, lockKept, longestGap, nodeSeconds, diskMegabytes, memoryMegabytes,
 	}
 )

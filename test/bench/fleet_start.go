@@ -68,6 +68,19 @@ func (r *fleetRun) startPinned(ctx context.Context, s store, endpoints []string)
 	return nil
 }
 
+// slowNodesDown runs the busy loops until ctx ends. Each takes as much of the nodes' processors as a busy node does.
+func (r *fleetRun) slowNodesDown(ctx context.Context) error {
+	for range r.fleet.busyLoops {
+		loop := exec.CommandContext(ctx, "taskset", "-c", r.fleet.nodeCPUs, "sh", "-c", "while :; do :; done")
+		loop.SysProcAttr = local.ChildAttributes()
+		if err := loop.Start(); err != nil {
+			return fmt.Errorf("start a busy loop: %w", err)
+		}
+		go func() { _ = loop.Wait() }() // it ends only by a signal
+	}
+	return nil
+}
+
 // addServices gives each service of a fleet a principal with the default limits, and returns their secrets.
 func (s *fencekv) addServices(ctx context.Context) (secrets []string, err error) {
 	var change wire.AccessChange

@@ -160,26 +160,45 @@ func (s etcdStore) withLock(ctx context.Context, name string, work func(held con
 	return s.withMutex(ctx, name, func(session *concurrency.Session, _ *concurrency.Mutex) { work(session.Ctx()) })
 }
 
-// put gives up soon, because etcd's client would wait for seconds for a write that a dead leader has lost.
-// Each retry gets twice the time, so that a slow cluster still succeeds.
-func (s etcdStore) put(ctx context.Context, key, value string) (revision int64, err error) {
-	for timeout := time.Second; timeout < callTimeout; timeout *= 2 {
-		revision, err = s.putWithin(ctx, timeout, key, value)
-		if err == nil {
-			break
+// copyAfter is how long a put waits before it sends one more copy.
+const copyAfter = 250 * time.Millisecond
+
+// put sends copies until one has succeeded, because etcd's client would wait for seconds for a write that a dead leader
+// has lost. The earlier ones stay under way, so a slow cluster succeeds too.
+func (s etcdStore) put(ctx context.Context, key, value string) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	written := make(chan int64, 1)
+	for {
+		go func() {
+			if revision, err := s.putOnce(ctx, key, value); err == nil {
+				select {
+				case written <- revision:
+				default:
+				}
+			}
+		}()
+		select {
+		case revision := <-written:
+			return revision, nil
+		case <-ctx.Done():
+			return 0, ctx.Err()
+		case <-time.After(copyAfter):
 		}
 	}
-	return revision, err
 }
 
-func (s etcdStore) putWithin(ctx context.Context, timeout time.Duration, key, value string) (int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	written, err := s.Put(ctx, key, value)
+// putOnce writes nothing if the key has the value already. Otherwise the fleet would get each copy as a change.
+func (s etcdStore) putOnce(ctx context.Context, key, value string) (revision int64, err error) {
+	response, err := s.Txn(ctx).If(clientv3.Compare(clientv3.Value(key), "=", value)).
+		Then(clientv3.OpGet(key)).Else(clientv3.OpPut(key, value)).Commit()
 	if err != nil {
 		return 0, err
 	}
-	return written.Header.Revision, nil
+	if response.Succeeded {
+		return response.Responses[0].GetResponseRange().Kvs[0].ModRevision, nil
+	}
+	return response.Header.Revision, nil
 }
 
 func (s etcdStore) values(ctx context.Context, prefix string) (all [][]byte, err error) {
