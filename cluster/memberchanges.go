@@ -275,7 +275,7 @@ func (c *memberChanges) checkRemaining(ctx context.Context, removed raftfix.Serv
 	remaining := slices.DeleteFunc(c.members.Voters(), func(s raftfix.Server) bool { return s.ID == removed })
 	silent := make([]string, len(remaining)) // complete unless there are enough
 	there, enough := raftfix.Majority(remaining, func(s raftfix.Server) bool {
-		responds := c.peers.TermOf(ctx, s) != 0
+		responds := c.peers.Responds(ctx, s)
 		if !responds {
 			silent[slices.Index(remaining, s)] = NameOf(s.ID)
 		}

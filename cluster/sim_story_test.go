@@ -270,3 +270,17 @@ func TestRemoveSilentMember(t *testing.T) {
 		return true
 	})
 }
+
+// If this fails, a removal just after the first election is refused, and blames a member that responds.
+func TestMemberWithoutTermResponds(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		release := net.Hold(func(m sim.Message) bool { return m.To == "n3" && m.Kind != sim.KindNone })
+		leader := w.awaitLeader("")
+		other, _ := w.followers(leader)
+		time.AfterFunc(time.Second, release)
+		if err := net.node(leader).Remove(w.t.Context(), other, operator); err != nil {
+			w.t.Errorf("remove %s: %v", other, err)
+		}
+		return true
+	})
+}

@@ -69,6 +69,6 @@ func (r *Reach) Serve(ctx context.Context, leader raftfix.ServerID) []byte {
 	if _, unsent := errors.AsType[*transport.NotSentError](err); !unsent {
 		return roster.EncodeNumber(0)
 	}
-	reached, _ := raftfix.Majority(voters, func(s raftfix.Server) bool { return s.ID != leader && r.Peers.TermOf(ctx, s) > 0 })
+	reached, _ := raftfix.Majority(voters, func(s raftfix.Server) bool { return s.ID != leader && r.Peers.Responds(ctx, s) })
 	return roster.EncodeNumber(uint64(reached))
 }

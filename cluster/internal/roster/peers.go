@@ -114,16 +114,13 @@ func (p *Peers) AskNumber(ctx context.Context, s raftfix.Server, method byte) (u
 	return decodeNumber(p.Call(ctx, s, method, nil))
 }
 
-// TermOf returns the current term of a member, or 0 if it does not answer.
-func (p *Peers) TermOf(ctx context.Context, s raftfix.Server) uint64 {
+// Responds reports whether a member runs Raft, and answers. A new one may not have heard of any term yet.
+func (p *Peers) Responds(ctx context.Context, s raftfix.Server) bool {
 	if s.ID == p.members.Self {
-		return p.members.Running().CurrentTerm()
+		return true
 	}
-	term, err := p.AskNumber(ctx, s, MethodTerm)
-	if err != nil {
-		return 0
-	}
-	return term
+	_, err := p.AskNumber(ctx, s, MethodTerm)
+	return err == nil
 }
 
 // Address returns where s is reached: where it was found last, or else where it joined.
