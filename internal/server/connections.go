@@ -30,12 +30,13 @@ const (
 // descriptors can't write its log, so idle clients could end one leader after the other.
 //
 // It doesn't limit how fast they come. Many clients and proxies open one for each request. Only their TLS
-// handshakes wait while the node is busy.
+// handshakes and their input wait while the node is busy.
 type boundedListener struct {
 	net.Listener
 	most, mostFrom int            // of all addresses, and of one; 0 for no limit
 	proxies        []netip.Prefix // speak for many clients, so mostFrom does not apply to them
 	handshakes     *handshakes
+	intake         *intake
 
 	onSurplus func(limit string) // says which limit a connection exceeds; replace it before Accept
 	exceeded  atomic.Uint64      // connections that were surplus
@@ -69,10 +70,12 @@ func newBoundedListener(l net.Listener, most, mostFrom int, proxies []netip.Pref
 	if files, ok := platform.MaxOpenFiles(); ok && most > 0 {
 		most = int(min(uint64(most), files/4*3))
 	}
-	return &boundedListener{
-		Listener: l, most: most, mostFrom: mostFrom, proxies: proxies, handshakes: newHandshakes(),
+	bounded := &boundedListener{
+		Listener: l, most: most, mostFrom: mostFrom, proxies: proxies, handshakes: newHandshakes(), intake: newIntake(),
 		onSurplus: func(string) {}, of: make(map[netip.Prefix]*client),
 	}
+	bounded.handshakes.yield = bounded.intake.giveWay
+	return bounded
 }
 
 // metrics returns the numbers of the listener for Prometheus.
@@ -81,7 +84,7 @@ func (l *boundedListener) metrics() []prometheus.Collector {
 	if l.most > 0 {
 		limit = float64(l.most)
 	}
-	return append(l.handshakes.metrics(),
+	return append(l.handshakes.metrics(), l.intake.metric(),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "fencekv_connections", Help: "Open connections of clients, without those above a limit.",
 		}, func() float64 {
@@ -182,6 +185,16 @@ type countedConn struct {
 	surplus  bool
 	leave    func()
 	turn     atomic.Pointer[turn] // nil unless it has begun and not ended
+	lap      atomic.Pointer[lap]  // of the last read
+}
+
+// Read implements net.Conn.
+func (c *countedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if _, polled := c.socket.(*net.TCPConn); polled && n > 0 { // a simulated network has no place in Go's queue
+		c.lap.Store(c.listener.intake.admit(c.lap.Load()))
+	}
+	return n, err
 }
 
 // beginTurn waits until the node has time for the TLS handshake. The turn ends with the next Write or Close.

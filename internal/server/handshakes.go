@@ -54,7 +54,7 @@ var (
 type handshakes struct {
 	// Replace these before the first turn.
 	onOverload  func()                    // a client has waited long, and in vain
-	yield       func(limit time.Duration) // socket.Yield
+	yield       func(limit time.Duration) // socket.Yield, or intake.giveWay
 	cpuTime     func() time.Duration      // of the process
 	signingTime func() time.Duration      // of the present certificate
 	processors  int

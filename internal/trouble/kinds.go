@@ -25,6 +25,10 @@ var (
 		"handshakes", "new connections are dropped, because the node has no processor time for their TLS handshakes",
 		"This passes after a restart or an election. If it lasts, give the node more processors, update the clients, or let them reuse their connections.", hclog.Warn, 0,
 	}
+	Processor = Kind{
+		"processor", "requests wait for a second or more, because the node has no processor time for them",
+		"This passes after a restart or an election. If it lasts, give the node more processors, or stop other work on its machine.", hclog.Warn, 0,
+	}
 	Throttled = Kind{
 		"throttled", "a principal is throttled",
 		"Raise that limit of the principal with `fencekv access apply`. If it has no `rate` of its own, the space for request records is running out: finalize any upgrade, update its clients, or raise --max-requests and --max-size.", hclog.Warn, 0,
@@ -128,7 +132,7 @@ var (
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	return []Kind{Connections, Handshakes, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, DNS, Snapshot, Backup, Unrestored, FreeSpace, DiskFull, Memory, CatchUp, Expiry, Clock, Certificate, AuditLog, AuditGap, Profiles, Logins, Issuer, SignOn, NameClaim}
+	return []Kind{Connections, Handshakes, Processor, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, DNS, Snapshot, Backup, Unrestored, FreeSpace, DiskFull, Memory, CatchUp, Expiry, Clock, Certificate, AuditLog, AuditGap, Profiles, Logins, Issuer, SignOn, NameClaim}
 }
 
 // IsSplit reports whether the named kind means that there are two clusters in the place of one.
