@@ -74,7 +74,7 @@ func newBoundedListener(l net.Listener, most, mostFrom int, proxies []netip.Pref
 		Listener: l, most: most, mostFrom: mostFrom, proxies: proxies, handshakes: newHandshakes(), intake: newIntake(),
 		onSurplus: func(string) {}, of: make(map[netip.Prefix]*client),
 	}
-	bounded.handshakes.yield = bounded.intake.giveWay
+	bounded.handshakes.yield, bounded.handshakes.behind = bounded.intake.giveWay, bounded.intake.behind
 	return bounded
 }
 

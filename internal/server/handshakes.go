@@ -55,6 +55,7 @@ type handshakes struct {
 	// Replace these before the first turn.
 	onOverload  func()                    // a client has waited long, and in vain
 	yield       func(limit time.Duration) // socket.Yield, or intake.giveWay
+	behind      func() time.Duration      // how long the input of open connections waits
 	cpuTime     func() time.Duration      // of the process
 	signingTime func() time.Duration      // of the present certificate
 	processors  int
@@ -78,7 +79,7 @@ type turn struct {
 func newHandshakes() *handshakes {
 	h := &handshakes{
 		onOverload: func() {}, yield: socket.Yield, cpuTime: platform.CPUTime, idle: runtime.GOMAXPROCS(0),
-		signingTime: func() time.Duration { return 0 }, processors: runtime.GOMAXPROCS(0),
+		signingTime: func() time.Duration { return 0 }, behind: func() time.Duration { return 0 }, processors: runtime.GOMAXPROCS(0),
 		results: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "fencekv_handshakes_total", Help: "TLS handshakes of clients that the node has begun, or has dropped because the client had left or waited too long.",
 		}, []string{"result"}),
@@ -175,7 +176,7 @@ func (h *handshakes) pause(stalled time.Duration) {
 // startTurns gives the idle processors to waiting hellos, and begins the turns that are overdue. It needs h.mu.
 func (h *handshakes) startTurns() {
 	now, interval := time.Now(), h.interval()
-	mostOverdue := max(int(maxOverdue/interval), 1)
+	mostOverdue := h.mostOverdue(interval)
 	for h.queue.waiting > 0 && -h.idle < mostOverdue {
 		overdue := now.Sub(h.due)
 		if h.idle <= 0 && overdue < 0 {
@@ -193,6 +194,13 @@ func (h *handshakes) startTurns() {
 		h.results.WithLabelValues("begun").Inc()
 		w.decided <- nil
 	}
+}
+
+// mostOverdue returns how many overdue turns may be under way. Each new connection brings requests. If those made
+// the open ones wait for seconds, their clients would connect again. So a node that is far behind begins fewer.
+func (h *handshakes) mostOverdue(interval time.Duration) int {
+	share := float64(maxOverdue) / float64(max(h.behind(), maxOverdue))
+	return max(int(share*float64(maxOverdue/interval)), 1)
 }
 
 // interval returns the longest time between two turns while hellos wait. Overdue turns take their time from Raft and

@@ -316,3 +316,21 @@ func clientHello(t *testing.T) []byte {
 	hello := make([]byte, 16<<10)
 	return hello[:must(server.Read(hello))]
 }
+
+// If this fails, a node that is far behind takes so many new clients that it loses those that it has.
+func TestNodeThatIsBehindBeginsFewerHandshakes(t *testing.T) {
+	for behind, want := range map[time.Duration]int64{200 * time.Millisecond: 100, time.Second: 5, 5 * time.Second: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newHandshakeWorld(1, true)
+			w.behind = func() time.Duration { return behind }
+			w.yield = func(time.Duration) { time.Sleep(behind) }
+			served, stop := w.flood(5*time.Millisecond, time.Minute, host)
+			time.Sleep(10 * time.Second)
+			if got := served.Load(); got == 0 || got/10 < want*9/10 || got/10 > want {
+				t.Errorf("%s behind: %d handshakes in 10 s, want about %d a second, and never none", behind, got, want)
+			}
+			stop()
+			time.Sleep(behind)
+		})
+	}
+}

@@ -41,8 +41,14 @@ type intake struct {
 	waiting      atomic.Int64        // the length of queue
 
 	mu    sync.Mutex // guards the fields below
-	queue []chan struct{}
+	queue []input
 	woken int // have left the queue, and not run yet
+}
+
+// input is what a connection has read, while that waits.
+type input struct {
+	arrived  time.Time
+	admitted chan struct{}
 }
 
 type lap struct{ began time.Time }
@@ -83,6 +89,16 @@ func (in *intake) giveWay(limit time.Duration) {
 	}
 }
 
+// behind returns how long the oldest input has waited here.
+func (in *intake) behind() time.Duration {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if len(in.queue) == 0 {
+		return 0
+	}
+	return time.Since(in.queue[0].arrived)
+}
+
 func (in *intake) begin() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -107,19 +123,19 @@ func (in *intake) runLaps() {
 }
 
 func (in *intake) wait() *lap {
-	began, turn := time.Now(), make(chan struct{})
+	own := input{time.Now(), make(chan struct{})}
 	in.mu.Lock()
 	if in.lap.Load() == nil {
 		in.mu.Unlock()
 		return nil
 	}
-	in.queue = append(in.queue, turn)
+	in.queue = append(in.queue, own)
 	in.waiting.Add(1)
 	in.mu.Unlock()
 
-	<-turn
+	<-own.admitted
 
-	waited := time.Since(began)
+	waited := time.Since(own.arrived)
 	in.waitedMicros.Add(waited.Microseconds())
 	if waited >= longWait {
 		in.onOverload()
@@ -138,7 +154,7 @@ func (in *intake) wait() *lap {
 // cost. It needs in.mu.
 func (in *intake) wake() {
 	for ; in.woken < in.processors && len(in.queue) > 0; in.woken++ {
-		close(in.queue[0])
+		close(in.queue[0].admitted)
 		in.queue = in.queue[1:]
 		in.waiting.Add(-1)
 	}
