@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import socket
 from http.client import HTTPResponse
 from typing import Any
 
@@ -33,6 +34,8 @@ class Failure(Exception):
     ) -> None:
         super().__init__(f"{endpoint.url}: {why}")
         self.silent = silent  # no node has responded
+        # The connection was closed or refused. To try again costs no node any work.
+        self.down = silent and not isinstance(why, (socket.timeout, TimeoutError))
         self.endpoint = endpoint
         self.retry = retry  # another try is useful
         self.lasting = lasting  # it is not useful at this endpoint, but may be at another one
@@ -59,7 +62,14 @@ class Skipped(Failure):
     @staticmethod
     def after(last: Failure) -> Skipped:
         """Return a failure that repeats what the last try at its endpoint has found."""
-        skipped = Skipped(last.endpoint, "", retry=last.retry, received=False, lasting=last.lasting)
+        skipped = Skipped(
+            last.endpoint,
+            "",
+            retry=last.retry,
+            received=False,
+            lasting=last.lasting,
+            problem=last.problem,
+        )
         skipped.args = last.args
         skipped.__cause__ = last.__cause__
         return skipped

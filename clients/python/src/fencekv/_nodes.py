@@ -21,7 +21,7 @@ from ._login import Credential, Login
 from ._names import LOOKUP_ERRORS
 from ._pool import Pool
 from ._store import OwnStore
-from ._traffic import LINGER, Traffic
+from ._traffic import LINGER, Sign, Traffic
 from ._transport import NETWORK_ERRORS, Connection, Endpoint
 from ._way import State
 
@@ -148,6 +148,10 @@ class Nodes:
         except Failure as failure:
             if (failure.lasting or not failure.code) and not is_shortage(failure.__cause__):
                 self._note_fault(call, failure)
+            sign = Sign.of(call.path, failure.problem.get("status", 0))
+            blames_node = failure.retry or failure.lasting
+            if call.kind.is_patient and sign is Sign.UNSERVED and blames_node:
+                self.traffic.backoff.note_unserved(failure)
             raise
         if call.kind.is_patient:
             self.traffic.backoff.note_success()
@@ -237,19 +241,17 @@ class Nodes:
                 lasting=untrusted,
                 silent=True,
             ) from error
-        self._note_response(connection, response, call.copy)
+        self._note_response(call, connection, response)
         return connection, response
 
-    def _note_response(
-        self, connection: Connection, response: HTTPResponse, copy: Copy | None = None
-    ) -> None:
+    def _note_response(self, call: Call, connection: Connection, response: HTTPResponse) -> None:
         if "Fencekv-Node" not in response.headers:  # a proxy's own response proves nothing
             return
-        self.pool.way(connection.endpoint).note_response(connection, copy)
-        backoff = self.traffic.backoff
-        backoff.note_response(connection.endpoint)
-        if self.home in backoff.silent:
-            self.home = connection.endpoint
+        endpoint, backoff = connection.endpoint, self.traffic.backoff
+        self.pool.way(endpoint).note_response(connection, call.copy)
+        backoff.note_response(endpoint, Sign.of(call.path, response.status), lambda: self.endpoints)
+        if self.home in backoff.silent and endpoint not in backoff.silent:
+            self.home = endpoint
 
     def _connect(self, call: Call, endpoint: Endpoint, deadline: float) -> Connection:
         connection = self.pool.connect(call, endpoint, deadline, self._keep_open)
@@ -265,7 +267,8 @@ class Nodes:
             return
         # A consumer's node may only be busy, so it stays until another one has responded.
         if not call.kind.is_patient or endpoint != self.home:
-            failure = Failure(endpoint, "timed out", retry=True, received=True, silent=True)
+            why = socket.timeout("timed out")
+            failure = Failure(endpoint, why, retry=True, received=True, silent=True)
             self._note_fault(call, failure)
             self.switch_from(endpoint, failure)
         while (now := _clock.now()) < sent + LINGER and way.state(call) is not State.RETIRED:
@@ -275,7 +278,7 @@ class Nodes:
         """Close the connection of a failed try, unless a follower's read may only be slow."""
         is_read = call.kind.is_patient and call.lane is Lane.CALL and not call.copy
         if is_read and isinstance(error, socket.timeout):
-            drain = partial(self._drain, connection, connection.receive)
+            drain = partial(self._drain, call, connection, connection.receive)
             with suppress(RuntimeError):  # no thread starts while the program exits
                 _fork.thread(drain).start()
                 return
@@ -283,9 +286,12 @@ class Nodes:
 
     def _keep_open(self, connection: Connection) -> None:
         """Pool a connection that no call waits for. A node soon closes one without any request."""
-        self._drain(connection, partial(connection.send, "GET", "/v1/status", {}, None))
+        call = Call("GET", "/v1/status")
+        self._drain(call, connection, partial(connection.send, *call.encode("")))
 
-    def _drain(self, connection: Connection, receive: Callable[[], HTTPResponse]) -> None:
+    def _drain(
+        self, call: Call, connection: Connection, receive: Callable[[], HTTPResponse]
+    ) -> None:
         """Discard a response, so that its connection can serve later calls."""
         connection.set_deadline(_clock.now() + LINGER)
         try:
@@ -294,7 +300,7 @@ class Nodes:
         except (*NETWORK_ERRORS, Failure):
             connection.close()
         else:
-            self._note_response(connection, response)
+            self._note_response(call, connection, response)
 
     def _read(self, connection: Connection, response: HTTPResponse) -> bytes:
         body = bytearray()
