@@ -11,7 +11,7 @@ import { valuesOfDocument } from "./mask.js";
 import { identityOf, Offers } from "./offers.js";
 import { FAILED, STOPPED, reasonFor } from "./report.js";
 import { process } from "./runtime.js";
-import { backoff, onAbort, sleep } from "./time.js";
+import { backoff, onAbort, sleep, until } from "./time.js";
 import { EAGER } from "./traffic.js";
 
 /** @typedef {import("./offers.js").Offer} ConfigOffer */
@@ -101,8 +101,8 @@ export class Config {
   async #follow() {
     const { signal } = this.#closed;
     for (let failures = 0, polls = !this.#trouble; !signal.aborted; ) {
+      const began = performance.now();
       try {
-        const began = performance.now();
         const waitMs = this.#retries.waitMs();
         const news = await (polls ? this.#offers.poll(waitMs) : this.#offers.ask());
         // That happens at a node that shuts down, or behind a proxy that allows no polls.
@@ -122,8 +122,10 @@ export class Config {
           this.#trouble = trouble;
           this.#warn(error, "cut off from the cluster, keeping the current values");
         }
+        // An ask that was cut off has waited for the shared backoff.
+        const pauseFrom = !polls && this.#offers.isCutOff ? began : performance.now();
         polls = false;
-        await sleep(backoff(failures++, 5000), signal);
+        await sleep(until(pauseFrom + backoff(failures++, 5000)), signal);
       }
     }
   }

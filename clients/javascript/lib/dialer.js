@@ -1,7 +1,7 @@
 // Opens the connections of node:http, so that a handshake outlives a request that gives up.
 
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
-import { startTimer, until } from "./time.js";
+import { startTimer, TIMED_OUT, until } from "./time.js";
 import { LINGER_MS } from "./traffic.js";
 
 const MAX_LEFT = 8; // handshakes and unused connections that nobody waits for, of one endpoint
@@ -97,7 +97,7 @@ export class Dialer {
     for (const dial of this.#dials) {
       if (dial.waiter !== waiter) continue;
       this.#leave(dial);
-      waiter.done(new Error("timed out"));
+      waiter.done(new Error(TIMED_OUT));
     }
   }
 

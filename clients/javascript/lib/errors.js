@@ -2,6 +2,7 @@
 
 import { lacksFile } from "./files.js";
 import { Deno, OWN_VIA } from "./runtime.js";
+import { TIMED_OUT } from "./time.js";
 
 const LOCK_LOST_CODES = ["stale_owner", "token_retired", "not_holder", "lock_lost"];
 const UNTRUSTED_CODES = /^CERT_|^UNABLE_TO_(GET|VERIFY)_|SELF_SIGNED_CERT|^ERR_TLS_CERT_ALTNAME/;
@@ -74,6 +75,12 @@ export function failedToConnect(cause) {
 // Reports whether a try has ended without a word from a node.
 export function isSilence(error) {
   return !error.status && ["unreachable", "bad_endpoint"].includes(error.code) && !lacksFile(error);
+}
+
+// Reports whether a silent endpoint has closed or refused a connection. A try costs it no work.
+export function isDown({ status, cause }) {
+  const reason = cause?.cause ?? cause;
+  return !status && reason?.message !== TIMED_OUT && !/TIMED?OUT/.test(reason?.code);
 }
 
 // A try that was skipped fails like the last one at its endpoint.

@@ -1,6 +1,6 @@
 // Sends one request, and reads its response.
 
-import { Deadline, onAbort } from "./time.js";
+import { Deadline, onAbort, TIMED_OUT } from "./time.js";
 
 const MAX_ANSWER = 64 * 2 ** 20; // bytes. No answer or event of a node is that long
 
@@ -24,6 +24,7 @@ export class Exchange {
   skipsIdle;
   /** @type {((heardUntil: number) => void) | undefined} is set if it has skipped any */
   closeIdle;
+  /** @type {(sign: import("./pacer.js").Sign) => void} */
   onNodeResponse = () => {};
 
   constructor(callerSignal) {
@@ -59,7 +60,7 @@ export class Exchange {
     const cancel = new Deadline(ms, deadline).onExpiry(() => this.#end());
     let unlisten;
     return new Promise((resolve, reject) => {
-      unlisten = this.onEnd(() => reject(new Error("timed out")));
+      unlisten = this.onEnd(() => reject(new Error(TIMED_OUT)));
       promise.then(resolve, reject);
     }).finally(() => {
       cancel();

@@ -13,7 +13,7 @@ import { hedge, waitsOut } from "./hedge.js";
 import { Exchange, linesOf } from "./http.js";
 import { Login } from "./login.js";
 import { Lookups } from "./lookups.js";
-import { Pacer } from "./pacer.js";
+import { Pacer, signOf } from "./pacer.js";
 import { decide, ENDPOINT_CODES, finalError, FIRST_ATTEMPT, isPassing } from "./retries.js";
 import { mayHaveApplied } from "./retries.js";
 import { OWN_VIA, RESENDS_SILENTLY } from "./runtime.js";
@@ -354,7 +354,7 @@ export class Nodes {
     });
     exchange.adopt(response);
     if (!response.headers.has("Fencekv-Node")) throw strangerError(endpoint.url, response);
-    exchange.onNodeResponse();
+    exchange.onNodeResponse(signOf(path, response.status));
     if (!this.#endpoints.accepts(endpoint, storeIdOf(response))) {
       throw otherStoreError(endpoint.url, response);
     }

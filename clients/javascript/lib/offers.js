@@ -54,6 +54,11 @@ export class Offers {
     return this.#send({ ...this.#request, query, ...patience });
   }
 
+  // Whether all endpoints are silent.
+  get isCutOff() {
+    return this.#nodes.pacer.isCutOff;
+  }
+
   // Returns the names of the document's keys, or none if the store doesn't respond.
   async listKeys() {
     const query = { origins: true };

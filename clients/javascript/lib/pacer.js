@@ -1,19 +1,37 @@
 // Decides when an endpoint may get a patient or an urgent try. traffic.js declares those.
+//
+// A client is starved once no call has been served for STARVED_AFTER_MS since following failed.
+// Then an endpoint that responds without serving is silent too, and each pause is about as long as
+// the time between two renewals.
 
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
-import { failedToConnect, isSilence, skipError } from "./errors.js";
+import { failedToConnect, isDown, isSilence, skipError } from "./errors.js";
 import { Budget, Replacements } from "./replacements.js";
+import { ENDPOINT_CODES, isPassing } from "./retries.js";
 import { sleepUnless, until } from "./time.js";
 import { BUDGET_TOKENS, LINGER_MS, QUICK_COPIES, SILENCE_PAUSES_MS } from "./traffic.js";
+import { STARVED_AFTER_MS, STARVED_PAUSE_MS } from "./traffic.js";
 
 const MAX_LINGERING = 16; // requests. Each holds a file
 
 /** @typedef {import("./traffic.js").Traffic} PacedTraffic */
 
+/**
+ * @typedef {"served" | "unserved" | "alive"} Sign What a response shows about a node. It has
+ *   decided on a call, even if it has refused it. Or it is busy or has no leader. Or it only runs.
+ */
+
+/** @param {string} path @param {number} status @returns {Sign} */
+export function signOf(path, status) {
+  if (status >= 500 || status === 429) return "unserved";
+  return path === "/v1/status" ? "alive" : "served";
+}
+
 // What the tries at one endpoint have shown.
 class Target {
   responses = 0;
   turn = 0; // of the last patient try
+  triedAt = 0; // its time
   /** @type {any} */
   silence; // the error of a patient try, unless a node has responded since
   /** @type {Set<{exchange: any, slowAt: number}>} */
@@ -22,6 +40,10 @@ class Target {
   /** @param {Budget} budget @param {Budget} allowance */
   constructor(budget, allowance) {
     this.replacements = new Replacements(budget, allowance);
+  }
+
+  get isDown() {
+    return Boolean(this.silence) && isDown(this.silence);
   }
 
   // A dial that hangs costs the node nothing, so urgent traffic doesn't count it.
@@ -42,6 +64,7 @@ export class Pacer {
   #turns = 0;
   #pauses = 0; // of the backoff, since the last patient success
   #pauseEnd = 0;
+  #failedAt = Infinity; // following's first failure since a call was served
   #budget = new Budget(BUDGET_TOKENS, () => this.notify());
   #allowance = new Budget(QUICK_COPIES, () => this.notify()); // for lossy endpoints
   #lingering = 0;
@@ -55,6 +78,11 @@ export class Pacer {
   // Aborts when a try may have become ready earlier.
   get changed() {
     return this.#changed.signal;
+  }
+
+  // Whether all endpoints are silent.
+  get isCutOff() {
+    return this.#all().every(({ silence }) => silence);
   }
 
   notify() {
@@ -71,11 +99,10 @@ export class Pacer {
    */
   async admit(endpoint, { traffic, signal }, latest) {
     if (!traffic) return;
+    const target = this.#target(endpoint);
     for (let readyAt; (readyAt = this.#backoffEnd(endpoint, traffic)) > 0; ) {
-      const hasChoice = readyAt === Infinity || this.#all().some(({ silence }) => !silence);
-      if (hasChoice || signal?.aborted || until(latest) === 0) {
-        throw skipError(this.#target(endpoint).silence);
-      }
+      const hasChoice = readyAt === Infinity || !this.isCutOff || this.#takesNoTurn(target);
+      if (hasChoice || signal?.aborted || until(latest) === 0) throw skipError(target.silence);
       await sleepUnless(until(Math.min(readyAt, latest)), [signal, this.changed]);
     }
     this.#takeTurn(endpoint, traffic);
@@ -129,9 +156,11 @@ export class Pacer {
     const isOrdinary = !traffic && lane !== "wait";
     const isCanceled = () => !isOrdinary && signal?.aborted;
     const replacement = target.replacements.track(exchange, ticket, isCanceled);
-    exchange.onNodeResponse = () => {
+    let isUnserved = false;
+    exchange.onNodeResponse = (/** @type {Sign} */ sign) => {
+      isUnserved = sign === "unserved";
       replacement.heard();
-      this.#heard(target);
+      this.#heard(target, sign);
     };
     return {
       succeeded: () => {
@@ -141,8 +170,12 @@ export class Pacer {
       },
       failed: (/** @type {any} */ error) => {
         if (!exchange.reached || failedToConnect(error.cause)) ticket.paid?.refund(ticket);
-        if (!traffic?.patient || signal?.aborted || target.responses !== responses) return;
-        if (isSilence(error)) target.silence = error;
+        if (!traffic?.patient || signal?.aborted) return;
+        const isSilent = isSilence(error) && target.responses === responses;
+        const blamesNode = isPassing(error) || ENDPOINT_CODES.includes(error.code);
+        if (!isSilent && !(isUnserved && error.status && blamesNode)) return;
+        this.#failedAt = Math.min(this.#failedAt, performance.now());
+        if (isSilent || this.#isStarved()) target.silence = error;
       },
       end: async (/** @type {Promise<unknown> | false} */ lateAnswer) => {
         const isSent = !exchange.unsent && !exchange.connecting;
@@ -159,11 +192,14 @@ export class Pacer {
     };
   }
 
-  /** Notes any response from a node. @param {Target} target */
-  #heard(target) {
-    const wasHeldBack = target.silence || target.isSlow(true);
+  /** Notes any response from a node. @param {Target} target @param {Sign} sign */
+  #heard(target, sign) {
+    // A cluster that has just returned has an election ahead.
+    if (sign === "served" || this.#all().every((each) => each.isDown)) this.#failedAt = Infinity;
+    const isNews = !this.#isStarved() || (sign === "alive" && !target.silence?.status);
+    const wasHeldBack = (isNews && target.silence) || target.isSlow(true);
     target.responses++;
-    target.silence = undefined;
+    if (isNews) target.silence = undefined;
     target.unanswered.clear();
     if (wasHeldBack) this.notify();
   }
@@ -173,12 +209,13 @@ export class Pacer {
    * @param {object} endpoint @param {PacedTraffic} traffic
    */
   #backoffEnd(endpoint, { eagerUntil, passes }) {
-    const { silence, turn } = this.#target(endpoint);
-    if (!silence || until(eagerUntil) > 0) return 0;
-    const isAhead = (/** @type {Target} */ other) =>
-      other.silence && other.turn < turn && other.unanswered.size === 0;
-    if (this.#all().some(isAhead)) return Infinity;
-    const end = Math.min(this.#pauseEnd, ...passes);
+    const target = this.#target(endpoint);
+    if (!target.silence || until(eagerUntil) > 0) return 0;
+    const isAhead = (/** @type {Target} */ other) => other.silence && other.turn < target.turn &&
+      other.unanswered.size === 0 && !this.#takesNoTurn(other);
+    const takesTurn = !this.#takesNoTurn(target);
+    if (takesTurn && this.#all().some(isAhead)) return Infinity;
+    const end = Math.min(takesTurn ? this.#pauseEnd : target.triedAt + STARVED_PAUSE_MS, ...passes);
     return until(end) > 0 ? end : 0;
   }
 
@@ -187,13 +224,30 @@ export class Pacer {
     if (!patient) return;
     const target = this.#target(endpoint);
     target.turn = ++this.#turns;
+    target.triedAt = performance.now();
     while (until(passes[0] ?? Infinity) === 0) passes.shift();
-    if (!target.silence) return;
+    if (!target.silence || this.#takesNoTurn(target)) return;
     if (until(eagerUntil) === 0 && until(this.#pauseEnd) === 0) {
       const usualMs = SILENCE_PAUSES_MS[Math.min(this.#pauses++, SILENCE_PAUSES_MS.length - 1)];
-      this.#pauseEnd = performance.now() + usualMs * (1 - Math.random() / 2);
+      const [leastMs, jitter] = this.#spares() ? [STARVED_PAUSE_MS, 0.25] : [usualMs / 2, 1];
+      this.#pauseEnd = performance.now() + leastMs * (1 + jitter * (1 - Math.random()));
     }
     this.notify(); // it is the turn of another endpoint
+  }
+
+  #isStarved() {
+    return performance.now() >= this.#failedAt + STARVED_AFTER_MS;
+  }
+
+  // Reports whether the client is starved, and a silent endpoint may run.
+  #spares() {
+    return this.#isStarved() && this.#all().some((each) => each.silence && !each.isDown);
+  }
+
+  // A dead node takes no turn from those that run. It gets a dial about once in a pause.
+  /** @param {Target} target */
+  #takesNoTurn(target) {
+    return target.isDown && this.#spares();
   }
 
   /** @param {object} endpoint @param {PacedTraffic} traffic */

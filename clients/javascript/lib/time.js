@@ -1,5 +1,7 @@
 // Clocks, pauses and signals.
 
+export const TIMED_OUT = "timed out"; // the message of an error
+
 // Uses the clock that has advanced more. The monotonic one stops while the machine is suspended,
 // and the wall clock can be set back.
 export class Stopwatch {

@@ -21,6 +21,8 @@ export const URGENT = { ...EAGER, patient: false };
 export const TRAFFIC = Symbol("traffic");
 
 export const SILENCE_PAUSES_MS = [1000, 2000, 4000, 5000]; // the backoff, before its jitter
+export const STARVED_AFTER_MS = 15_000; // no election takes that long
+export const STARVED_PAUSE_MS = 4000; // the shortest one. Its jitter adds up to a quarter
 export const BUDGET_TOKENS = 4; // enough for one failover
 export const TOKEN_MS = 15_000; // until the budget has one more
 export const QUICK_MS = 1000; // a node that responds so soon is not overloaded
