@@ -26,6 +26,12 @@ type limit func([]exchange) string
 
 const overdueMs = 7500 // after its last renewal, rollouts take a report for overdue
 
+const atRest = 15 // requests in a minute: twelve renewals, and up to three polls
+
+// returnMs is the longest time that a starved follower needs if its next turn is at a node that serves: a pause of the
+// backoff, and then the longest pause of the read or the put that didn't get the turn.
+const returnMs = 5300 + 7500
+
 var loadCases = []loadCase{
 	{"an idle follower stays at its node", "follow", 3, 61_000, nil, []limit{
 		onlyAt("1"), atMost(2, connections, 0, 61_000), atMost(12, kinds("renew"), 0, 61_000), renewedEvery(5100, 60_000),
@@ -57,6 +63,34 @@ var loadCases = []loadCase{
 	}},
 	{"a follower doesn't flood slow nodes", "follow", 3, 80_000, []fault{{slow, "123", 4000, 64_000}}, []limit{
 		atMost(6, connections, 4000, 64_000), atMost(45, tries, 4000, 64_000), answered("renew", 64_000, 79_000), // a try, a pause, and 5 s
+	}},
+	{"a follower without a leader sends no more than at rest", "follow", 3, 110_000, []fault{{leaderless, "123", 6000, 96_000}}, []limit{
+		atMost(atRest, requests, 30_000, 90_000), atMost(2, connections, 30_000, 90_000),
+		answered("read", 96_000, 96_000+returnMs), answered("put", 96_000, 96_000+returnMs),
+	}},
+	{"so does one with a single endpoint", "follow", 1, 110_000, []fault{{leaderless, "1", 6000, 96_000}}, []limit{
+		atMost(atRest, requests, 30_000, 90_000), answered("read", 96_000, 96_000+returnMs), answered("put", 96_000, 96_000+returnMs),
+	}},
+	{"so does one without responses", "follow", 3, 135_000, []fault{{lost, "123", 1000, 140_000}}, []limit{
+		atMost(atRest, requests, 75_000, 135_000), // its first poll is served at 25 s, and the second one fails by 55 s
+	}},
+	{"dead nodes take no turn from one without a leader", "follow", 3, 110_000, []fault{{down, "12", 6000, 110_000}, {leaderless, "3", 6000, 96_000}}, []limit{
+		atMost(atRest, requests, 30_000, 90_000), atLeast(7, requests, 30_000, 90_000), // a third of the turns is at most 5
+		atMost(2*(atRest+1), kinds("dial"), 30_000, 90_000),
+		answered("read", 96_000, 96_000+returnMs), answered("put", 96_000, 96_000+returnMs),
+	}},
+	{"an unserved follower doesn't stay at a node that is cut off", "follow", 3, 85_000, []fault{{leaderless, "12", 6000, 85_000}, {leaderless, "3", 6000, 60_000}}, []limit{
+		answered("read", 60_000, 70_500+returnMs), answered("put", 60_000, 70_500+returnMs), // two other turns may come first
+	}},
+	{"an election makes no report overdue", "follow", 3, 20_000, []fault{{leaderless, "123", 4500, 6500}}, []limit{
+		renewedEvery(overdueMs, 19_000),
+	}},
+	{"the election after an outage has the usual pauses", "follow", 1, 100_000, []fault{{down, "1", 6000, 66_000}, {leaderless, "1", 66_000, 86_000}}, []limit{
+		atLeast(8, kinds("read"), 66_000, 86_000), // the quick rounds of one call. A starved follower has at most 6 turns
+		answered("read", 86_000, 86_000+returnMs),
+	}},
+	{"a registration returns soon after a time without a leader", "register", 3, 40_000, []fault{{leaderless, "123", 2000, 32_000}}, []limit{
+		answered("put renew", 32_000, 34_000),
 	}},
 	{"a registration returns soon after an outage", "register", 3, 40_000, []fault{{down, "123", 2000, 32_000}}, []limit{
 		answered("put renew", 32_000, 34_000),
@@ -101,6 +135,7 @@ type counted struct {
 
 var (
 	tries       = counted{"tries", func(exchange) bool { return true }}
+	requests    = counted{"requests", func(x exchange) bool { return x.kind != "dial" && x.kind != "upgrade" }}
 	connections = counted{"new connections", func(x exchange) bool { return x.connects }}
 )
 
@@ -108,18 +143,30 @@ func kinds(names string) counted {
 	return counted{"tries of " + names, func(x exchange) bool { return slices.Contains(strings.Fields(names), x.kind) }}
 }
 
+func (what counted) between(all []exchange, fromMs, toMs float64) (count int) {
+	for _, x := range all {
+		if what.counts(x) && x.atMs >= fromMs && x.atMs < toMs {
+			count++
+		}
+	}
+	return count
+}
+
 func atMost(most int, what counted, fromMs, toMs float64) limit {
 	return func(all []exchange) string {
-		count := 0
-		for _, x := range all {
-			if what.counts(x) && x.atMs >= fromMs && x.atMs < toMs {
-				count++
-			}
+		if count := what.between(all, fromMs, toMs); count > most {
+			return fmt.Sprintf("got %d %s from %.0f to %.0f ms, want at most %d", count, what.name, fromMs, toMs, most)
 		}
-		if count <= most {
-			return ""
+		return ""
+	}
+}
+
+func atLeast(least int, what counted, fromMs, toMs float64) limit {
+	return func(all []exchange) string {
+		if count := what.between(all, fromMs, toMs); count < least {
+			return fmt.Sprintf("got %d %s from %.0f to %.0f ms, want at least %d", count, what.name, fromMs, toMs, least)
 		}
-		return fmt.Sprintf("got %d %s from %.0f to %.0f ms, want at most %d", count, what.name, fromMs, toMs, most)
+		return ""
 	}
 }
 

@@ -31,6 +31,7 @@ const (
 	lost                    // requests get no response
 	lossy                   // a random third of them gets none
 
+	leaderless  // all requests but those for the status get no_leader
 	changed     // the configuration changes at fromMs
 	slowHealthy // each report that says healthy takes slowMs
 	lostHealthy // it gets no response
@@ -52,6 +53,8 @@ const (
 	busyMs   = 600
 	lostMs   = 1e7
 	pollMs   = 25_000
+
+	leaderlessPollMs = 15_000 // after that time without a leader, a node ends its polls
 )
 
 // exchange is a request, or a dial that was refused.
@@ -106,6 +109,11 @@ func (c *playedCluster) respond(e event) reply {
 	x.state = reportIn(x).State
 	endMs := c.responseTime(x)
 	r := c.playResponse(x, e, endMs+c.beganMs)
+	if !kinds("status upgrade").counts(x) && c.during(leaderless, x.node, endMs, endMs) != nil {
+		r = play(try{response: string(wire.CodeNoLeader), options: options{"retry-after": "1"}}, endMs+c.beganMs, 0)
+		r.Headers[wire.HeaderNode] = "n" + x.node
+		delete(r.Headers, wire.HeaderRevision)
+	}
 	if outage := c.during(down, x.node, x.atMs, endMs); outage != nil {
 		endMs, r = max(outage.fromMs, x.atMs), reply{Fault: "cut"}
 	} else if r.Status < http.StatusBadRequest {
@@ -166,8 +174,11 @@ func (c *playedCluster) config(atMs float64) playedConfig {
 
 // pollTime returns for how long a poll waits for news.
 func (c *playedCluster) pollTime(x exchange) float64 {
-	if x.request.Headers["If-None-Match"] != c.config(x.atMs).etag() {
+	if x.request.Headers["If-None-Match"] != c.config(x.atMs).etag() || c.has(leaderless, x) {
 		return 0
+	}
+	if f := c.during(leaderless, x.node, x.atMs, x.atMs+pollMs); f != nil && f.toMs-f.fromMs > leaderlessPollMs {
+		return min(f.fromMs+leaderlessPollMs-x.atMs, pollMs)
 	}
 	for _, f := range c.faults {
 		if f.kind.isWrite() && f.fromMs > x.atMs {

@@ -119,6 +119,10 @@ final class Call {
     return this;
   }
 
+  boolean isStatus() {
+    return "status".equals(route);
+  }
+
   boolean isOptional() {
     return optional;
   }

@@ -77,9 +77,11 @@ record Caller(Nodes nodes, long timeout) {
   private Response repeat(Call call, Retries.State initial, Endpoint first, long deadline) {
     Retries.State state = initial;
     Endpoint endpoint = first;
+    // A patient try gets all its time. If it were cut short, a quick node would count as slow.
+    long cutoff = nodes.traffic() == Traffic.PATIENT ? Long.MAX_VALUE : deadline;
     while (!Platform.isInterrupted()) {
       try {
-        Response response = probeAndSend(call, endpoint, state.round(), deadline);
+        Response response = probeAndSend(call, endpoint, state.round(), cutoff);
         if (!call.waits() || !response.head().isUnknown()) {
           return response;
         }

@@ -1,6 +1,7 @@
 package io.fencekv;
 
 import java.io.IOException;
+import java.net.SocketTimeoutException;
 import java.security.cert.CertificateException;
 import java.util.Map;
 import java.util.Objects;
@@ -17,25 +18,29 @@ final class Failure extends Exception {
   private final boolean doubtful;
   private final transient Head head;
   private final transient Json problem;
+  private final boolean timedOut;
 
   Failure(Kind kind, boolean doubtful, String why, Throwable cause) {
-    this(kind, doubtful, why, cause, Head.NONE, Json.EMPTY);
+    this(kind, doubtful, why, cause, Head.NONE, Json.EMPTY, false);
   }
 
-  private Failure(
-      Kind kind, boolean doubtful, String why, Throwable cause, Head head, Json problem) {
+  private Failure(Kind kind, boolean doubtful, String why, Throwable cause, Head head, Json problem,
+      boolean timedOut) {
     super(why, cause, false, false);
     this.kind = kind;
     this.doubtful = doubtful;
     this.head = head;
     this.problem = problem;
+    this.timedOut = timedOut;
   }
 
   static Failure ofNetwork(Endpoint endpoint, IOException e, boolean sent, boolean late) {
     boolean untrusted = Stream.<Throwable>iterate(e, Objects::nonNull, Throwable::getCause)
         .anyMatch(CertificateException.class::isInstance);
     String why = endpoint.url() + ": " + (late ? "timed out" : Text.reason(e));
-    return new Failure(untrusted ? Kind.LASTING : Kind.PASSING, sent, why, e);
+    Kind kind = untrusted ? Kind.LASTING : Kind.PASSING;
+    boolean timedOut = late || e instanceof SocketTimeoutException;
+    return new Failure(kind, sent, why, e, Head.NONE, Json.EMPTY, timedOut);
   }
 
   /** Explains a response that is not the success of a node. */
@@ -58,7 +63,7 @@ final class Failure extends Exception {
 
   static Failure ofProblem(Kind kind, boolean doubtful, Endpoint from, Head head, Json problem) {
     String why = from.url() + ": " + RefusedException.describe(problem);
-    return new Failure(kind, doubtful, why, null, head, problem);
+    return new Failure(kind, doubtful, why, null, head, problem, false);
   }
 
   static Failure ofOtherStore(Endpoint endpoint, Head head) {
@@ -79,7 +84,7 @@ final class Failure extends Exception {
   /** Returns this failure of a probe or a login as that of a call that was never sent. */
   Failure beforeSend() {
     var pause = new Head(0, Map.of("Retry-After", head.text("Retry-After")));
-    return new Failure(kind, false, getMessage(), getCause(), pause, problem);
+    return new Failure(kind, false, getMessage(), getCause(), pause, problem, timedOut);
   }
 
   boolean is(Kind other) {
@@ -110,6 +115,10 @@ final class Failure extends Exception {
   /** Reports whether the node works, but has no room for the request at the moment. */
   boolean isOverload() {
     return head.status() == 429 || "overloaded".equals(code());
+  }
+
+  boolean isTimeout() {
+    return timedOut;
   }
 
   boolean isRefusal() {

@@ -1,5 +1,6 @@
 package io.fencekv;
 
+import io.fencekv.PatientBackoff.Sign;
 import java.io.IOException;
 import java.util.List;
 import java.util.concurrent.ExecutionException;
@@ -68,6 +69,9 @@ record Nodes(Platform platform, Pool pool, Routes routes, Credential credential,
     try {
       return authenticate(call, endpoint, deadline);
     } catch (Failure failure) {
+      if (failure.hasCode() && Sign.of(call, failure.head()) == Sign.UNSERVED && counts(failure)) {
+        routes.backoff().noteUnserved(endpoint, failure.beforeSend());
+      }
       throw noteSilence(endpoint, failure);
     }
   }
@@ -179,7 +183,7 @@ record Nodes(Platform platform, Pool pool, Routes routes, Credential credential,
       throw blameConnections(endpoint, Failure.ofOtherStore(endpoint, head));
     }
     if (head.isFromNode()) {
-      noteResponse(endpoint, head);
+      noteResponse(call, endpoint, head);
     }
     if (head.isFromNode() && (head.status() < 300 || call.isUnchanged(head))) {
       routes.learn(endpoint, head);
@@ -194,23 +198,28 @@ record Nodes(Platform platform, Pool pool, Routes routes, Credential credential,
     throw failure;
   }
 
-  private void noteResponse(Endpoint endpoint, Head head) {
+  private void noteResponse(Call call, Endpoint endpoint, Head head) {
     PatientBackoff backoff = routes.backoff();
-    backoff.noteResponse(endpoint);
+    boolean isHeard = backoff.noteResponse(endpoint, Sign.of(call, head), routes.endpoints());
     if (traffic.follows() && head.status() < 400) {
       backoff.noteSuccess();
     }
-    if (backoff.areSilent(List.of(routes.home()))) { // tries that were skipped have moved on
+    if (isHeard && backoff.areSilent(List.of(routes.home()))) { // skipped tries have moved on
       routes.prefer(Traffic.PATIENT, endpoint);
     }
   }
 
   private Failure noteSilence(Endpoint endpoint, Failure failure) {
-    boolean elsewhere = failure.is(Failure.Kind.LOCAL) || failure.is(Failure.Kind.FINAL);
-    if (traffic.follows() && !failure.hasCode() && !elsewhere && isAwaited()) {
+    if (!failure.hasCode() && counts(failure)) {
       routes.backoff().noteSilence(endpoint, failure.beforeSend());
     }
     return failure;
+  }
+
+  /** Reports whether a failure counts for the backoff. */
+  private boolean counts(Failure failure) {
+    boolean elsewhere = failure.is(Failure.Kind.LOCAL) || failure.is(Failure.Kind.FINAL);
+    return traffic.follows() && !elsewhere && isAwaited();
   }
 
   private Failure blame(Endpoint endpoint, Failure failure) {
