@@ -54,19 +54,32 @@ func (s *etcd) stop() {
 	s.trio.stop()
 }
 
-// useTLS makes the members encrypt the traffic with clients and with each other. Call it before start.
+// useTLS makes the members encrypt the traffic with clients. Call it before start.
 func (s *etcd) useTLS(c *credentials) {
-	secure := func(texts []string) {
-		for i, text := range texts {
-			texts[i] = strings.ReplaceAll(text, "http://", "https://")
+	for i, m := range s.members {
+		plain := s.endpoints[i]
+		s.endpoints[i] = strings.Replace(plain, "http://", "https://", 1)
+		for n, arg := range m.Args {
+			if arg == plain {
+				m.Args[n] = s.endpoints[i]
+			}
 		}
-	}
-	secure(s.endpoints)
-	for _, m := range s.members {
-		secure(m.Args)
-		m.Args = append(m.Args, "--cert-file", c.node.Cert, "--key-file", c.node.Key, "--peer-auto-tls")
+		m.Args = append(m.Args, "--cert-file", c.node.Cert, "--key-file", c.node.Key)
 	}
 	s.config.TLS = c.trust.Clone()
+}
+
+// usePeerTLS makes them encrypt the traffic with each other too, as fencekv's nodes always do. Call it after useTLS.
+//
+// Fleets go without it. Under their load the members keep opening connections to each other, and those handshakes,
+// with the slow P-521 keys of --peer-auto-tls, would be what the benchmark measures.
+func (s *etcd) usePeerTLS() {
+	for _, m := range s.members {
+		for n, arg := range m.Args {
+			m.Args[n] = strings.ReplaceAll(arg, "http://", "https://")
+		}
+		m.Args = append(m.Args, "--peer-auto-tls")
+	}
 }
 
 // requirePassword turns authentication on, and checks that it works.

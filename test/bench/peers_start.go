@@ -70,6 +70,7 @@ func (p *peersRun) startEtcd(ctx context.Context, keys *credentials) (store, err
 	}
 	if keys != nil {
 		e.useTLS(keys)
+		e.usePeerTLS()
 	}
 	if err := p.setting.apply(&e.trio, e.advertise); err != nil {
 		return e, err

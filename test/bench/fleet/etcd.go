@@ -169,20 +169,24 @@ func (s etcdStore) put(ctx context.Context, key, value string) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	written := make(chan int64, 1)
+	var failures troubles
 	for {
 		go func() {
-			if revision, err := s.putOnce(ctx, key, value); err == nil {
-				select {
-				case written <- revision:
-				default:
-				}
+			revision, err := s.putOnce(ctx, key, value)
+			if err != nil {
+				failures.note(err)
+				return
+			}
+			select {
+			case written <- revision:
+			default:
 			}
 		}()
 		select {
 		case revision := <-written:
 			return revision, nil
 		case <-ctx.Done():
-			return 0, ctx.Err()
+			return 0, fmt.Errorf("%w. The newest error: %q", ctx.Err(), failures.status().Problem)
 		case <-time.After(copyAfter):
 		}
 	}
