@@ -94,7 +94,7 @@ check: build ## format, vet, static analysis, module file, generated files, know
 	@unformatted=$$($(QUICK_GO) run mvdan.cc/gofumpt@v0.9.2 -l .); test -z "$$unformatted" || { echo "gofumpt: $$unformatted"; exit 1; }
 	$(QUICK_GO) run ./test/tools/lint go
 	$(GO) mod tidy -diff
-	cd deploy/release && $(GO) test .
+	cd deploy/release && $(GO) test $(if $(COUNT),-count=$(COUNT)) .
 	$(RELEASE) -licences >/dev/null
 	$(PLAIN_TEST) ./test/source ./test/tools/generate
 	$(QUICK_GO) run ./test/tools/vulnerabilities $(BIN)

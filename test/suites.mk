@@ -27,7 +27,7 @@ proxies: ## every client under all faults of a network, also through nginx and H
 	$(PLAIN_TEST) -count=1 ./test/clients/contract/network -timeout 30m -args -proxies -busy
 
 races: ## a short selection of tests under the race detector; make test-all RACE=1 runs all
-	$(RACE_TEST) -count=1 ./client ./cluster/transport ./cluster/watch ./cluster/internal/...
+	$(RACE_TEST) -count=1 ./client ./client/internal/... ./cluster/transport ./cluster/watch ./cluster/internal/...
 	$(RACE_TEST) -count=1 ./cluster -run '^Test(Simulation|ThreeNodes|WipedNode|CallersComeBack)$$' -args -sim.seeds 1
 	$(RACE_TEST) -count=1 ./test/kit/bubble -run '^Test(ClientOverFaults|WatchOverFaults|RacingTreeWriters|KeepLeased)$$'
 
