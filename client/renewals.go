@@ -103,6 +103,7 @@ func (c *Client) awaitRenewals(started []*renewal, late <-chan struct{}) {
 			if i == len(started)-1 {
 				c.learnRevision(call.Conn.Store, call.Result.Revision)
 				c.nodes.Learn(call.answer.endpoint, call.Conn.Store, call.Node.Leader)
+				c.nodes.Backoff.NoteResponse(call.answer.endpoint, nodes.Served)
 			}
 			l.scheduleRenewal(l.noteRenewal(call.answer.endpoint, &call.answer, nil))
 			spareRenewals.Put(r)

@@ -51,7 +51,7 @@ func (c *Client) try(ctx context.Context, op *Call, endpoint nodes.Target) (*Ans
 	case !op.traffic.Follows() || !fault.BlamesNode(ctx, err) || errors.Is(err, fault.ErrLoginToken):
 	case a == nil:
 		c.nodes.Backoff.NoteSilence(endpoint, err)
-	case op.responseOf(a) == nodes.Unserved:
+	case op.responseOf(a) == nodes.Unserved && !isRefusal(err): // a full disk only refuses some calls
 		c.nodes.Backoff.NoteUnserved(endpoint, err)
 	}
 	return a, err

@@ -53,6 +53,7 @@ type Backoff struct {
 	until     time.Time // when that ends
 	admitted  Target    // whose try has begun it
 	droppedAt time.Time // see NoteOverload
+	droppedBy Target
 	failedAt  time.Time // following's first failure since a call was served; zero without one
 	quiet     context.Context
 	responded context.CancelFunc // ends quiet when a silent target responds
@@ -64,12 +65,16 @@ type silentTarget struct {
 	at  time.Time
 
 	responds bool // but it doesn't serve
+	dropped  bool // its node may have dropped the handshake, see NoteOverload
 }
 
-// isDown reports whether the target has closed or refused a connection. To try it again costs no node any work.
-func (s silentTarget) isDown() bool {
+// hasHungUp reports whether the target has closed or refused a connection.
+func (s silentTarget) hasHungUp() bool {
 	return !s.responds && !errors.Is(s.err, context.DeadlineExceeded) && !errors.Is(s.err, fault.ErrSilent)
 }
+
+// isDown reports whether no node runs at the target, so that another try costs none any work.
+func (s silentTarget) isDown() bool { return s.hasHungUp() && !s.dropped }
 
 func newBackoff(c *Chooser) *Backoff {
 	b := &Backoff{chooser: c}
@@ -113,7 +118,7 @@ func (b *Backoff) NoteSilence(t Target, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.noteFailure()
-	wasSilent, now := b.remove(t), silentTarget{Target: t, err: unanswered, at: time.Now()}
+	wasSilent, now := b.remove(t), silentTarget{Target: t, err: unanswered, at: time.Now(), dropped: t == b.droppedBy && time.Since(b.droppedAt) < traffic.MaxLinger}
 	b.silent = append(b.silent, now)
 	switch {
 	case !wasSilent:
@@ -144,7 +149,7 @@ func (b *Backoff) NoteResponse(t Target, r Response) {
 	switch i := b.index(t); {
 	case r == Served:
 		b.pause, b.failedAt = 0, time.Time{}
-	case b.allDown(): // the cluster has just returned, and has an election ahead
+	case i >= 0 && b.silent[i].isDown(): // it has just returned, and may have an election ahead
 		b.failedAt = time.Time{}
 	case b.isStarvedLocked() && (r == Unserved || i >= 0 && b.silent[i].responds): // no news
 		return
@@ -161,15 +166,15 @@ func (b *Backoff) NoteResponse(t Target, r Response) {
 	b.quiet, b.responded = context.WithCancel(context.Background())
 }
 
-// NoteOverload notes that a node has dropped a handshake after a long wait. If that keeps happening, a large fleet
+// NoteOverload notes that the node at t has dropped a handshake after a long wait. If that keeps happening, a large fleet
 // sends more of them than the nodes can serve.
-func (b *Backoff) NoteOverload() {
+func (b *Backoff) NoteOverload(t Target) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if time.Since(b.droppedAt) < traffic.MaxLinger {
 		b.until = time.Now().Add(MaxPatientPause + rand.N(MaxPatientPause))
 	}
-	b.droppedAt = time.Now()
+	b.droppedAt, b.droppedBy = time.Now(), t
 }
 
 // isAnotherDown reports whether another target than t has lately closed or refused a connection.
@@ -177,11 +182,11 @@ func (b *Backoff) isAnotherDown(t Target) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.ContainsFunc(b.silent, func(s silentTarget) bool {
-		return s.Target != t && s.isDown() && time.Since(s.at) < traffic.MaxLinger
+		return s.Target != t && s.hasHungUp() && time.Since(s.at) < traffic.MaxLinger
 	})
 }
 
-// IsStarved reports whether the client is.
+// IsStarved reports whether the client has not been served for so long that it sends no more than at rest.
 func (b *Backoff) IsStarved() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

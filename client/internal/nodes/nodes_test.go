@@ -170,3 +170,25 @@ func TestSilentTargetsTakeTurns(t *testing.T) {
 		}
 	})
 }
+
+// If this fails, a fleet takes overloaded nodes for dead ones, and so dials and asks them faster.
+func TestDroppedHandshakeIsNoDeath(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newChooser("n1", "n2").Backoff
+		b.NoteSilence(n1, errRefused)
+		time.Sleep(15 * time.Second)
+		b.NoteUnserved(n2, errors.New("no leader"))
+		if err := b.Admit(n1); err != nil {
+			t.Fatal(err)
+		}
+		b.NoteOverload(n1)
+		b.NoteSilence(n1, errRefused)
+		if b.Admit(n2) == nil {
+			t.Error("the dropped handshake has taken no turn")
+		}
+		b.NoteResponse(n1, nodes.Unserved)
+		if !b.IsStarved() {
+			t.Error("a node that is still overloaded has ended the starvation")
+		}
+	})
+}

@@ -293,7 +293,7 @@ func (w *Way) startUpgrade(identity linkIdentity, timeout time.Duration, paid *p
 		if u.phase == upgradeDialing { // it has reached no server
 			paid.refund()
 		} else if dropped && !w.overHTTP {
-			w.all.Nodes.Backoff.NoteOverload()
+			w.all.Nodes.Backoff.NoteOverload(w.Target)
 		}
 		u.phase, u.upgradeResult = upgradeEnded, result
 		onEnd(u)

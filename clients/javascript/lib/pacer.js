@@ -194,8 +194,8 @@ export class Pacer {
 
   /** Notes any response from a node. @param {Target} target @param {Sign} sign */
   #heard(target, sign) {
-    // A cluster that has just returned has an election ahead.
-    if (sign === "served" || this.#all().every((each) => each.isDown)) this.#failedAt = Infinity;
+    // A node that has just returned may have an election ahead.
+    if (sign === "served" || target.isDown) this.#failedAt = Infinity;
     const isNews = !this.#isStarved() || (sign === "alive" && !target.silence?.status);
     const wasHeldBack = (isNews && target.silence) || target.isSlow(true);
     target.responses++;

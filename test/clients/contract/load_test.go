@@ -89,6 +89,9 @@ var loadCases = []loadCase{
 		atLeast(8, kinds("read"), 66_000, 86_000), // the quick rounds of one call. A starved follower has at most 6 turns
 		answered("read", 86_000, 86_000+returnMs),
 	}},
+	{"so has the election after a lost majority", "follow", 3, 100_000, []fault{{down, "12", 6000, 66_000}, {leaderless, "123", 6000, 86_000}}, []limit{
+		atLeast(8, kinds("read"), 66_000, 86_000),
+	}},
 	{"a registration returns soon after a time without a leader", "register", 3, 40_000, []fault{{leaderless, "123", 2000, 32_000}}, []limit{
 		answered("put renew", 32_000, 34_000),
 	}},

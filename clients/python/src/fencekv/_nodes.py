@@ -249,7 +249,7 @@ class Nodes:
             return
         endpoint, backoff = connection.endpoint, self.traffic.backoff
         self.pool.way(endpoint).note_response(connection, call.copy)
-        backoff.note_response(endpoint, Sign.of(call.path, response.status), lambda: self.endpoints)
+        backoff.note_response(endpoint, Sign.of(call.path, response.status))
         if self.home in backoff.silent and endpoint not in backoff.silent:
             self.home = endpoint
 

@@ -10,7 +10,6 @@ import enum
 import math
 import random
 import time
-from collections.abc import Callable
 
 from ._failure import Failure
 from ._transport import Endpoint
@@ -92,12 +91,10 @@ class Backoff:
         if self._is_starved():
             self.note_silence(failure)
 
-    def note_response(
-        self, endpoint: Endpoint, sign: Sign, listed: Callable[[], list[Endpoint]]
-    ) -> None:
+    def note_response(self, endpoint: Endpoint, sign: Sign) -> None:
         """Note any response of a node, even a refusal, to a call of any kind."""
-        # A cluster that has just returned has an election ahead.
-        if sign is Sign.SERVED or all(map(self._is_down, listed())):
+        # A node that has just returned may have an election ahead.
+        if sign is Sign.SERVED or self._is_down(endpoint):
             self._failed_at = math.inf
         elif self._is_starved() and (last := self.silent.get(endpoint)):
             if sign is Sign.UNSERVED or not last.silent:  # no news

@@ -200,7 +200,7 @@ record Nodes(Platform platform, Pool pool, Routes routes, Credential credential,
 
   private void noteResponse(Call call, Endpoint endpoint, Head head) {
     PatientBackoff backoff = routes.backoff();
-    boolean isHeard = backoff.noteResponse(endpoint, Sign.of(call, head), routes.endpoints());
+    boolean isHeard = backoff.noteResponse(endpoint, Sign.of(call, head));
     if (traffic.follows() && head.status() < 400) {
       backoff.noteSuccess();
     }

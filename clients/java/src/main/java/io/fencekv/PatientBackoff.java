@@ -71,9 +71,9 @@ final class PatientBackoff {
   }
 
   /** Notes any response of a node, to a call of any kind. Reports whether it is not silent now. */
-  synchronized boolean noteResponse(Endpoint endpoint, Sign sign, List<Endpoint> all) {
-    // A cluster that has just returned has an election ahead.
-    if (sign == Sign.SERVED || all.stream().allMatch(this::isDown)) {
+  synchronized boolean noteResponse(Endpoint endpoint, Sign sign) {
+    // A node that has just returned may have an election ahead.
+    if (sign == Sign.SERVED || isDown(endpoint)) {
       failedAt = NEVER;
     }
     Silence last = silent.get(endpoint);
