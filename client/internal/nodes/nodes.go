@@ -5,8 +5,12 @@
 //   - a node has responded: [Chooser.CheckStore] and [Chooser.Confirm], and [Chooser.Learn] if it has served the call
 //   - later tries should go elsewhere: [Chooser.SwitchFrom], and [Chooser.MarkFaulty] if the target is silent or wrong
 //
-// From that, the Chooser knows the leader and the store that the client belongs to. Its [Backoff] paces patient
-// tries while targets are silent. All methods may be called from several goroutines.
+// From that, the Chooser knows the leader and the store that the client belongs to. Its [Backoff] slows down the
+// tries that follow configuration, which package traffic calls patient, while nodes don't respond or don't serve.
+//
+// Two rules choose nodes for a special moment. Before its first lock, a client takes a census of the stores at its
+// targets. And when a whole fleet leaves a dead node, each client of that crowd waits at the next one. All methods may
+// be called from several goroutines.
 package nodes
 
 import (
@@ -204,7 +208,7 @@ func (c *Chooser) Current() Target {
 }
 
 // SwitchFrom makes later tries use another target. It does nothing if another call has already switched,
-// or if the try had no token.
+// or if the try has failed because the login token could not be read.
 func (c *Chooser) SwitchFrom(failed Target, why error) {
 	if errors.Is(why, fault.ErrLoginToken) {
 		return

@@ -1,6 +1,9 @@
 // Package traffic names the kinds of calls that treat a cluster in trouble differently. A fleet has thousands of
 // clients, so whatever one does about a slow node, all do at once. test/clients/contract counts the tries and
 // connections of every client.
+//
+// A call is [Ordinary] if the program waits for it, and [Urgent] if it keeps a lock or a registration. One that follows
+// configuration or reports on it is [Patient], and backs off. It is [Prompt] if it may not wait, such as a first read.
 package traffic
 
 import (

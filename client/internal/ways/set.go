@@ -2,8 +2,12 @@
 // many calls, so a connection that is only slow is replaced from a budget. client/DESIGN.md has the states and the
 // rules that all clients share.
 //
-// A client has one [Set], with a [Pair] of ways to each target. A try gets a link from [Way.Connect], or goes over
-// plain HTTP with [Way.Send]. These rules are special to Go:
+// A [Way] is the connection that a client uses for one target, together with the one that may replace it. The budget
+// is a small stock of replacements that refills slowly. One that proves quick is refunded.
+//
+// A client has one [Set], with a [Pair] of ways to each target: one for the renewals of locks, which are urgent, and
+// one that all other calls share. A try gets a link from [Way.Connect], or goes over plain HTTP with [Way.Send].
+// These rules are special to Go:
 //
 //   - Over HTTP, a way replaces a whole pool, because net/http lets nobody choose a connection. It can't do that for
 //     a transport that hides its http.Transport. If that comes from [NewTransport], pings end a dead HTTP/2
