@@ -35,45 +35,55 @@ func TestSpaceAdviceFitsContents(t *testing.T) {
 		},
 		"keys": {
 			"size", filled(wire.Counts{Keys: 900, Fences: 5}, &wire.Sizes{Keys: fullSize - 4<<10, Fences: 4 << 10}),
-			[]string{"Keys: 900 with 31 MiB.", "Fences: 5 with 4 KiB.", deleteThem}, []string{listFences},
+			[]string{"Keys: 900 with 31 MiB.", "Fences: 5 with 4 KiB.", deleteThem},
+			[]string{listFences},
 		},
 		"a fence for each key": {
 			"size", filled(wire.Counts{Keys: 33_000, Fences: 33_000}, &wire.Sizes{Keys: 10 << 20, Fences: 22 << 20}),
-			[]string{listFences, "while a key exists", deleteThem}, nil,
+			[]string{listFences, "while a key exists", deleteThem},
+			nil,
 		},
 		"retained values": {
 			"size", filled(wire.Counts{}, &wire.Sizes{Retained: fullSize}),
-			[]string{"Retained values: 32 MiB.", shorten}, []string{deleteThem, listFences},
+			[]string{"Retained values: 32 MiB.", shorten},
+			[]string{deleteThem, listFences},
 		},
 		"waiters": {
 			"size", filled(wire.Counts{Waiters: 120}, &wire.Sizes{Waiters: fullSize}),
-			[]string{"Waiters: 120 with 32 MiB.", "`fencekv locks ls`"}, []string{deleteThem},
+			[]string{"Waiters: 120 with 32 MiB.", "`fencekv locks ls`"},
+			[]string{deleteThem},
 		},
 		"fences at an old node": {
 			"size", filled(wire.Counts{Fences: 40_000}, nil),
-			[]string{"Fences: 40000 with about 32 MiB.", listFences}, []string{deleteThem},
+			[]string{"Fences: 40000 with about 32 MiB.", listFences},
+			[]string{deleteThem},
 		},
 		"fences and keys at an old node": {
 			"size", filled(wire.Counts{Keys: 5, Fences: 20_000}, nil),
-			[]string{"Fences: 20000 with about 12 MiB.", listFences, deleteThem}, nil,
+			[]string{"Fences: 20000 with about 12 MiB.", listFences, deleteThem},
+			nil,
 		},
 		"keys at an old node": {
 			"size", filled(wire.Counts{Keys: 900, Fences: 5}, nil),
-			[]string{"Keys: 900 with about 31 MiB.", deleteThem, shorten}, []string{listFences},
+			[]string{"Keys: 900 with about 31 MiB.", deleteThem, shorten},
+			[]string{listFences},
 		},
 		"deleted keys at an old node": {
 			"size", filled(wire.Counts{Tombstones: 900, Fences: 5}, nil),
-			[]string{shorten}, []string{listFences},
+			[]string{shorten},
+			[]string{listFences},
 		},
 		"quota of bytes": {"quotas", quota("prefix_bytes"), []string{deleteThem, shorten}, nil},
 		"quota of keys":  {"quotas", quota("prefix_keys"), []string{deleteThem}, []string{shorten}},
 		"quota of locks": {
 			"quotas", quota("prefix_lock_bytes"),
-			[]string{"locks and fences", "`fencekv locks ls --all PREFIX/`", "--max-bytes"}, []string{deleteThem, shorten},
+			[]string{"locks and fences", "`fencekv locks ls --all PREFIX/`", "--max-bytes"},
+			[]string{deleteThem, shorten},
 		},
 		"quota of rollouts": {
 			"quotas", quota("prefix_rollout_bytes"),
-			[]string{"`fencekv list rollouts/PREFIX/`", "`fencekv locks ls --all rollouts/PREFIX/`"}, []string{deleteThem},
+			[]string{"`fencekv list rollouts/PREFIX/`", "`fencekv locks ls --all rollouts/PREFIX/`"},
+			[]string{deleteThem},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
