@@ -191,3 +191,14 @@ func describeFarewell(x exchange) string {
 	}
 	return "failed"
 }
+
+// If this fails, a case fails now and then, because the clock of an adapter has run through the cases before it.
+func TestHangEndsForAnyClock(t *testing.T) {
+	for i := range 1000 {
+		cluster, beganMs := newPlayedCluster([]fault{hangs(0, 9)}), float64(i)*1234.567
+		hang := cluster.respond(event{AtMs: beganMs, Check: true})
+		if next := cluster.respond(event{AtMs: beganMs + hang.AfterMs, Check: true}); next.AfterMs != 0 {
+			t.Fatalf("from %f ms, the check after a hang hangs for %g ms, want 0", beganMs, next.AfterMs)
+		}
+	}
+}

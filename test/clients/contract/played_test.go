@@ -88,12 +88,16 @@ func newPlayedCluster(faults []fault) *playedCluster {
 	return &playedCluster{faults: faults, leader: "2", beganMs: math.NaN(), conns: map[string][]playedConn{}, served: map[uint64]int{}}
 }
 
+// since returns the time of an event, to the microsecond. Adapters add up their clocks in floating point, so without
+// rounding, a client that has waited for the end of a fault could come just before it, and meet the fault again.
+func (c *playedCluster) since(e event) float64 { return math.Round(1000*(e.AtMs-c.beganMs)) / 1000 }
+
 func (c *playedCluster) respond(e event) reply {
 	if math.IsNaN(c.beganMs) {
 		c.beganMs = e.AtMs
 	}
 	to, _ := url.Parse(cmp.Or(e.Connect, e.URL)) // the client has parsed it
-	x := exchange{kind: "dial", node: to.Port(), atMs: e.AtMs - c.beganMs, answeredMs: math.Inf(1)}
+	x := exchange{kind: "dial", node: to.Port(), atMs: c.since(e), answeredMs: math.Inf(1)}
 	if e.Check {
 		return c.playCheck(x)
 	}
