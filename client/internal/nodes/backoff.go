@@ -133,7 +133,8 @@ func (b *Backoff) NoteSilence(t Target, err error) {
 func (b *Backoff) NoteUnserved(t Target, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.noteFailure(); b.isStarvedLocked() {
+	b.noteFailure()
+	if b.isStarvedLocked() {
 		b.remove(t)
 		b.silent = append(b.silent, silentTarget{Target: t, err: &fault.Error{Err: err}, at: time.Now(), responds: true})
 	}

@@ -63,7 +63,8 @@ func (t *Puts) Do(ctx context.Context, least time.Duration, put func(patience ti
 	case outcome != Stored || time.Since(began) < least/2:
 		t.stretch = 1
 	}
-	if t.turns--; outcome == Stored || outcome == Refused {
+	t.turns--
+	if outcome == Stored || outcome == Refused {
 		t.setLimit(min(t.limit+1, maxPutting))
 	} else {
 		t.setLimit(minPutting)
