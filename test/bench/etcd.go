@@ -55,6 +55,9 @@ func (s *etcd) stop() {
 }
 
 // useTLS makes the members encrypt the traffic with clients. Call it before start.
+//
+// Unlike fencekv's nodes, they don't encrypt the traffic with each other. Under load they keep opening connections,
+// and those handshakes, with the slow P-521 keys of --peer-auto-tls, would be what the benchmark measures.
 func (s *etcd) useTLS(c *credentials) {
 	for i, m := range s.members {
 		plain := s.endpoints[i]
@@ -67,19 +70,6 @@ func (s *etcd) useTLS(c *credentials) {
 		m.Args = append(m.Args, "--cert-file", c.node.Cert, "--key-file", c.node.Key)
 	}
 	s.config.TLS = c.trust.Clone()
-}
-
-// usePeerTLS makes them encrypt the traffic with each other too, as fencekv's nodes always do. Call it after useTLS.
-//
-// Fleets go without it. Under their load the members keep opening connections to each other, and those handshakes,
-// with the slow P-521 keys of --peer-auto-tls, would be what the benchmark measures.
-func (s *etcd) usePeerTLS() {
-	for _, m := range s.members {
-		for n, arg := range m.Args {
-			m.Args[n] = strings.ReplaceAll(arg, "http://", "https://")
-		}
-		m.Args = append(m.Args, "--peer-auto-tls")
-	}
 }
 
 // requirePassword turns authentication on, and checks that it works.

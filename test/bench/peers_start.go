@@ -70,7 +70,6 @@ func (p *peersRun) startEtcd(ctx context.Context, keys *credentials) (store, err
 	}
 	if keys != nil {
 		e.useTLS(keys)
-		e.usePeerTLS()
 	}
 	if err := p.setting.apply(&e.trio, e.advertise); err != nil {
 		return e, err
