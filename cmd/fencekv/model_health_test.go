@@ -85,13 +85,17 @@ func (w *world) drawHarmlessTrouble() {
 	if !isBroken || c.target {
 		w.drain(i, drawFrom(w, syscall.SIGTERM, syscall.SIGQUIT))
 	}
-	for !w.await(3*checkInterval, func() bool { return c.exited }) {
+	setBlips := func(blip bool) {
 		w.locked(func() {
 			for _, i := range w.instances("") {
-				i.blip = true
+				i.blip = blip
 			}
 		})
 	}
+	for !w.await(3*checkInterval, func() bool { return c.exited }) {
+		setBlips(true)
+	}
+	setBlips(false) // a check that fails after the repair would rightly delay the healing
 	w.finish(c)
 	w.check(func() { w.checkWatchedChange(c) })
 	w.ends(&i.unwell, "the machine of "+i.name+" is repaired")
@@ -136,15 +140,32 @@ func (w *world) drawChangeInOutage() {
 		w.check(func() { w.checkUntested(c) })
 		w.ends(&w.outage, "the database is back")
 	}
+	w.resumeAfterOutage(c)
+}
+
+// resumeAfterOutage repeats the command of an untested change, and undoes the change if it is bad.
+func (w *world) resumeAfterOutage(c *fleetChange) {
 	w.pass(healingTime + delivery)
 	w.await(healthyWithin, w.areAllStarted)
+	var isHidden bool
+	w.locked(func() { isHidden = !c.sparesPartOfAService() })
 	w.runAgain(c)
-	if c.isBad() {
+	switch {
+	case !c.isBad():
+		w.check(func() { w.checkWatchedChange(c) })
+	case isHidden:
+		w.check(func() { w.checkHiddenByOutage(c) })
+		w.abort(c)
+	default:
 		w.check(func() { w.checkResumedChange(c) })
 		w.undoAsAdvised("admin", c)
-	} else {
-		w.check(func() { w.checkWatchedChange(c) })
 	}
+}
+
+// abort takes an untested change back, although no advice can blame it.
+func (w *world) abort(c *fleetChange) {
+	w.locked(func() { c.aborted = true })
+	w.mustRun(fmt.Sprintf("rollout abort %s --revision %d", c.prefix(), c.revision))
 }
 
 // restartHeldBack restarts the instances that lack a change, as people do who hope to end an outage.
@@ -171,11 +192,8 @@ func (w *world) drawCorrectionInOutage() {
 	s := w.drawOutage()
 	if w.oneIn(2) {
 		c := w.change(w.drawCheckedChange(s))
-		w.check(func() {
-			w.checkUntested(c)
-			c.aborted = true
-		})
-		w.mustRun(fmt.Sprintf("rollout abort %s --revision %d", c.prefix(), c.revision))
+		w.check(func() { w.checkUntested(c) })
+		w.abort(c)
 		w.drawPause(healthyWithin + healingTime)
 	}
 	c := w.drawCheckedChange(s)

@@ -230,3 +230,20 @@ func (w *world) checkUntested(c *fleetChange) {
 		w.breaks(adviceHeals, "an outage must leave %s untested:\n%s", c.value, c.output)
 	}
 }
+
+// sparesPartOfAService reports whether some service has instances both with and without the change.
+func (c *fleetChange) sparesPartOfAService() bool {
+	hasIt := func(i *instance) bool { return i.current != nil && i.current.values[c.name] == c.value }
+	return slices.ContainsFunc(c.w.instances(c.layer), func(i *instance) bool {
+		return !hasIt(i) && slices.ContainsFunc(i.service.instances, hasIt)
+	})
+}
+
+// checkHiddenByOutage is for a bad change that whole services have got during an outage. None of their instances can
+// show that the outage is over, so the change stays untested. The advice must not vouch for it, and must name the way out.
+func (w *world) checkHiddenByOutage(c *fleetChange) {
+	w.checkUntested(c)
+	if strings.Contains(c.output, "healthy with the same keys") || !strings.Contains(c.output, "the change may be bad too") {
+		w.breaks(adviceHeals, "the pipeline must say that %s may be bad:\n%s", c.value, c.output)
+	}
+}

@@ -195,6 +195,13 @@ func (w *world) deployPlain(s fleetService, instances int) *fleetService {
 }
 
 var fixedStories = map[string]func(*world){
+	"an outage hides a bad change": func(w *world) {
+		web := w.deployPlain(fleetService{name: "web", kind: "Follow", checked: true}, 2)
+		w.begins(&w.outage, "the database fails")
+		bad := w.change(&fleetChange{layer: web.own(), name: "color", method: "2", sickens: true, failsAfter: atStart})
+		w.ends(&w.outage, "the database is back")
+		w.resumeAfterOutage(bad)
+	},
 	"on call without the passwords": func(w *world) {
 		web := w.deployPlain(fleetService{name: "web", kind: "exec", passwords: true}, 6)
 		bad := w.begin(&fleetChange{layer: web.own(), name: "size", method: "1,25%", failsAfter: late})

@@ -36,6 +36,13 @@ var plainReasons = map[string]string{
 	"no rollback takes back only that change":                     "a rollback would undo other changes, too",
 }
 
+func explainNoUndo(c wire.Cause) string {
+	if c.Sick > 0 && c.NoUndo == "the service was healthy with the same keys" { // sick consumers may have taken other keys since
+		return "the failure began with keys that had worked before"
+	}
+	return cmp.Or(plainReasons[c.NoUndo], c.NoUndo)
+}
+
 // AdviseCauses names each cause, and says how to undo it or why there is no advice.
 func AdviseCauses(ctx context.Context, caller *cli.Caller, causes []wire.Cause) string {
 	var lines []string
@@ -60,7 +67,7 @@ func AdviseCauses(ctx context.Context, caller *cli.Caller, causes []wire.Cause) 
 		case r != nil:
 			lines = append(lines, "The pipeline is about to undo its change")
 		case c.NoUndo != "":
-			lines = append(lines, "No undo is advised, because "+cmp.Or(plainReasons[c.NoUndo], c.NoUndo))
+			lines = append(lines, "No undo is advised, because "+explainNoUndo(c))
 		}
 	}
 	return strings.Join(lines, "\n")
@@ -75,7 +82,11 @@ func AdviseStuckStatus(ctx context.Context, caller *cli.Caller, s *wire.RolloutS
 	case slices.ContainsFunc(s.Causes, func(c wire.Cause) bool { return c.Found }):
 		return AdviseCauses(ctx, caller, s.Causes)
 	}
-	return AdviseCauses(ctx, caller, s.Causes) + "\nThe stuck rollout may be a good change, so find the cause before you abort or accept it"
+	advice := AdviseCauses(ctx, caller, s.Causes) + "\nThe stuck rollout may be a good change, so find the cause before you abort or accept it"
+	if slices.ContainsFunc(s.Causes, func(c wire.Cause) bool { return c.Sick > 0 }) {
+		advice += "\nIf consumers still fail their health check after you have mended the cause, the change may be bad too. Then abort it"
+	}
+	return advice
 }
 
 // AdviseStuck says how to end the stuck rollout of a revision.
