@@ -9,9 +9,10 @@ import (
 )
 
 // Ports are chosen below the range that the kernel uses for outgoing connections, which begins at
-// 32768 on Linux. Otherwise such a connection could take the port of a node that is down.
+// 32768 on Linux. Otherwise such a connection could take the port of a node that is down. They are
+// above 10080, the highest of the ports that browsers and fetch refuse to call.
 const (
-	firstPort = 10_000
+	firstPort = 10_081
 	lastPort  = 30_000
 )
 

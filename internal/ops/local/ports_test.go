@@ -14,3 +14,11 @@ func TestNoAddressIsReturnedTwice(t *testing.T) {
 		returned[free[0]] = true
 	}
 }
+
+// If this fails, a browser or a JavaScript client sometimes can't reach a local node.
+func TestNoPortIsBlockedForFetch(t *testing.T) {
+	const highestBlocked = 10_080
+	if firstPort <= highestBlocked {
+		t.Errorf("ports begin at %d, but fetch refuses %d", firstPort, highestBlocked)
+	}
+}
