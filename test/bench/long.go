@@ -95,8 +95,14 @@ func (p *peersRun) measureMemory(ctx context.Context, keys *credentials) error {
 			if err := fillKeys(ctx, s, w); err != nil {
 				return err
 			}
-			w.keys, w.rate, w.duration, w.log = written, memoryRate, duration, &minuteLog{store: s}
+			w.keys, w.duration = written, duration
 			run := series{store: s, work: w}
+			if !p.quick {
+				if err := run.chooseRoute(ctx, p.setting); err != nil {
+					return err
+				}
+			}
+			run.work.rate, run.work.log = memoryRate, &minuteLog{store: s}
 			if err := run.addRun(ctx, ""); err != nil {
 				return err
 			}
@@ -104,7 +110,7 @@ func (p *peersRun) measureMemory(ctx context.Context, keys *credentials) error {
 			r := run.runs[0]
 			megabytes[s.name()], slow[s.name()] = math.RoundToEven(largest), r.P99
 			t.row(s.name(), fmt.Sprintf("%.0f", largest), fmt.Sprintf("%.1f", r.P50), fmt.Sprintf("%.1f", r.P99), fmt.Sprintf("%.0f", r.Max), failures(&run))
-			w.log.write(minutes)
+			run.work.log.write(minutes)
 			return err
 		})
 		if err != nil {
