@@ -97,10 +97,8 @@ func (p *peersRun) measureMemory(ctx context.Context, keys *credentials) error {
 			}
 			w.keys, w.duration = written, duration
 			run := series{store: s, work: w}
-			if !p.quick {
-				if err := run.chooseRoute(ctx, p.setting); err != nil {
-					return err
-				}
+			if err := p.chooseRoute(ctx, &run); err != nil {
+				return err
 			}
 			run.work.rate, run.work.log = memoryRate, &minuteLog{store: s}
 			if err := run.addRun(ctx, ""); err != nil {

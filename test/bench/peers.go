@@ -229,8 +229,8 @@ func (p *peersRun) runRounds(ctx context.Context, all []*series) error {
 	order := slices.Clone(all)
 	for round := range p.rounds {
 		for _, s := range order {
-			if round == 0 && !p.quick {
-				if err := s.chooseRoute(ctx, p.setting); err != nil {
+			if round == 0 {
+				if err := p.chooseRoute(ctx, s); err != nil {
 					return err
 				}
 			}

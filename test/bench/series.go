@@ -25,10 +25,10 @@ type series struct {
 	runs  []result
 }
 
-// chooseRoute tries each route in two short runs, and keeps the fastest.
-func (s *series) chooseRoute(ctx context.Context, in setting) error {
-	trial := s.work
-	if trial.clients < 4 || trial.http || trial.wrk || trial.language != nil || trial.rate > 0 || trial.kind == handover {
+// chooseRoute tries each route in two short runs, and keeps the fastest. With -quick, it does nothing.
+func (p *peersRun) chooseRoute(ctx context.Context, s *series) error {
+	trial, in := s.work, p.setting
+	if p.quick || trial.clients < 4 || trial.http || trial.wrk || trial.language != nil || trial.rate > 0 || trial.kind == handover {
 		return nil
 	}
 	if in == regions && trial.clients <= 256 { // they only wait for the network

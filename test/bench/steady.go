@@ -52,10 +52,8 @@ func (p *peersRun) runSteady(ctx context.Context, start func() (store, error), w
 	run := &series{work: w}
 	return run, alone(start, func(s store) error {
 		run.store = s
-		if !p.quick {
-			if err := run.chooseRoute(ctx, p.setting); err != nil {
-				return err
-			}
+		if err := p.chooseRoute(ctx, run); err != nil {
+			return err
 		}
 		run.work.log = &minuteLog{store: s}
 		return run.addRun(ctx, p.profiles)
