@@ -2,7 +2,7 @@ module github.com/fencekv/fencekv/deploy/release
 
 go 1.26.0
 
-toolchain go1.26.10
+toolchain go1.26.12
 
 require (
 	github.com/CycloneDX/cyclonedx-go v0.12.0
