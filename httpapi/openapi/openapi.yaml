@@ -4265,6 +4265,12 @@ components:
           description: >-
             Only in a refusal: its cause is the health check, and not a refusal of values. The
             reason then begins with `fails its health check: `.
+        checkFailure:
+          type: string
+          description: >-
+            Why a health check has failed that has not made it sick. It changes no verdict. While it
+            is `trying`, that is the first failure with these keys. While it is `healthy`, that is
+            the third since its first pass.
 
     ConsumerCounts:
       type: object

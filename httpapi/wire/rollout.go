@@ -77,6 +77,10 @@ type ConsumerReport struct {
 	// Sick is set only in a refusal whose cause is the health check, and not a refusal of values. Its Reason is
 	// "fails its health check: DETAIL", so that older nodes and pipelines show the cause too.
 	Sick bool `json:"sick,omitempty"`
+
+	// CheckFailure is the DETAIL of a failed health check that has not made it sick. It changes no verdict. While it is
+	// trying, that is the first failure with these keys. While it is healthy, that is the third since its first pass.
+	CheckFailure string `json:"checkFailure,omitempty"`
 }
 
 // Consumer is an instance of a program across its restarts, with the state that it has for one prefix. If it has
