@@ -3866,6 +3866,38 @@ components:
         counts: {$ref: '#/components/schemas/ConsumerCounts'}
         change: {$ref: '#/components/schemas/LatestChange'}
         refusal: {$ref: '#/components/schemas/Consumer'}
+        untested: {$ref: '#/components/schemas/Untested'}
+        cures: {type: boolean, description: As in the status of the prefix.}
+
+    Untested:
+      type: object
+      description: >-
+        Why an unfinished rollout can neither continue nor be undone. A pipeline that sees it stops.
+        It is absent if a consumer fails and the rollout is to blame.
+      required: [case, why]
+      properties:
+        case: {type: string, x-extensible-enum: [outage, earlier-failure, relapse]}
+        why: {type: string, description: As a clause for people.}
+        over: {type: boolean, description: "The rollout is stuck for this reason, which no longer holds."}
+
+    SickService:
+      type: object
+      description: A service in which consumers fail their health check, and none passes it.
+      required: [name, sick]
+      properties:
+        name: {type: string, description: Of one of those consumers.}
+        sick: {type: integer, format: int64, description: How many there are.}
+
+    Flapping:
+      type: object
+      description: >-
+        The consumers that have tried the change of an unfinished rollout, and are healthy although
+        three of their health checks have failed since.
+      required: [consumers, name]
+      properties:
+        consumers: {type: integer, format: int64}
+        name: {type: string, description: Of the first.}
+        checkFailure: {type: string, description: "Of that one, if you may read it."}
 
     LatestChange:
       type: object
@@ -4003,6 +4035,12 @@ components:
         noCanary: {type: integer, format: int64, description: Services of which the full stage has no consumer.}
         noCanaryFor: {type: string, description: The name of a consumer of one of them.}
         untested: {type: boolean, description: All that could try the change fail for other reasons.}
+        awaitCorrection:
+          type: integer
+          format: int64
+          description: >-
+            The failing consumers that are held back from a correction. In their service, a canary is
+            healthy with the change, and no consumer is healthy without it.
         untried: {$ref: '#/components/schemas/UntriedKeys'}
         trials: {$ref: '#/components/schemas/Trials'}
         audience: {$ref: '#/components/schemas/Audience'}
@@ -4161,6 +4199,15 @@ components:
             counts: {$ref: '#/components/schemas/ConsumerCounts'}
             rollout: {$ref: '#/components/schemas/Rollout'}
             blocked: {type: boolean, description: Only consumers that are `unrelated` hold the unfinished rollout up.}
+            untested: {$ref: '#/components/schemas/Untested'}
+            cures:
+              type: boolean
+              description: The rollout is stuck, and a service that was sick before works only with its change.
+            sickServices:
+              type: array
+              items: {$ref: '#/components/schemas/SickService'}
+              description: Those that follow the prefix, by name. At most 10.
+            flapping: {$ref: '#/components/schemas/Flapping'}
             heldBy:
               type: string
               description: The prefix of a rollout here, above or below, that has stages left to open.

@@ -122,6 +122,34 @@ type ConsumerCounts struct {
 	Untouched int64 `json:"untouched,omitempty"` // of those that are trying: the unfinished rollout has changed none of their keys
 }
 
+// Cases of Untested.
+const (
+	UntestedOutage  = "outage"          // a service was sick before the change, and stays sick with it
+	UntestedEarlier = "earlier-failure" // the consumers that could try the change fail for another reason
+	UntestedRelapse = "relapse"         // the change has cured a service, and one of its consumers is sick again
+)
+
+// Untested says why an unfinished rollout can neither continue nor be undone. A pipeline that sees it stops.
+type Untested struct {
+	Case string `json:"case"`
+	Why  string `json:"why"`            // as a clause for people
+	Over bool   `json:"over,omitempty"` // the rollout is stuck for this reason, which no longer holds
+}
+
+// Flapping counts the consumers that have tried the change of an unfinished rollout, and are healthy although three
+// of their health checks have failed since.
+type Flapping struct {
+	Consumers    int64  `json:"consumers"`
+	Name         string `json:"name"`                   // of the first
+	CheckFailure string `json:"checkFailure,omitempty"` // of that one; empty if the caller may not read it
+}
+
+// SickService is a service in which consumers fail their health check, and none passes it.
+type SickService struct {
+	Name string `json:"name"` // of one of those consumers
+	Sick int64  `json:"sick"` // how many there are
+}
+
 // Rollout is a change that a pipeline has written and watched.
 type Rollout struct {
 	Prefix   string `json:"prefix"`
@@ -181,6 +209,10 @@ type FollowedTree struct {
 	Counts   ConsumerCounts `json:"counts"`
 	Change   *LatestChange  `json:"change,omitempty"`  // nil if the tree has no keys
 	Refusal  *Consumer      `json:"refusal,omitempty"` // the first that has refused or is lost
+
+	// These are as in RolloutStatus.
+	Untested *Untested `json:"untested,omitempty"`
+	Cures    bool      `json:"cures,omitempty"`
 }
 
 // RolloutStatus answers GET /v1/rollouts/{prefix}.
@@ -197,6 +229,15 @@ type RolloutStatus struct {
 	Overlapping []RolloutRef `json:"overlapping,omitempty"` // unfinished rollouts above and below the prefix; at most 10
 
 	Blocked bool `json:"blocked,omitempty"` // only consumers that are Unrelated hold the unfinished rollout up
+
+	// Untested is nil if a consumer fails and the unfinished rollout is to blame, or if the node is older than 0.10.0.
+	Untested *Untested `json:"untested,omitempty"`
+
+	// Cures says that the rollout is stuck, and that a service which was sick before works only with its change.
+	Cures bool `json:"cures,omitempty"`
+
+	SickServices []SickService `json:"sickServices,omitempty"` // that follow the prefix, by name; at most 10
+	Flapping     *Flapping     `json:"flapping,omitempty"`     // nil if no consumer flaps
 
 	HeldBy string         `json:"heldBy,omitempty"` // prefix of a rollout here, above or below, that has stages left to open
 	Stages *StageProgress `json:"stages,omitempty"` // only with ?stages=true

@@ -58,6 +58,10 @@ type StageProgress struct {
 	NoCanaryFor string `json:"noCanaryFor,omitempty"` // name of a consumer of one of them
 	Untested    bool   `json:"untested,omitempty"`    // those of a service that could try the change fail for other reasons
 
+	// AwaitCorrection counts the failing consumers that are held back from a correction. In their service, a canary is
+	// healthy with the change, and no consumer is healthy without it.
+	AwaitCorrection int64 `json:"awaitCorrection,omitempty"`
+
 	Untried *UntriedKeys `json:"untried,omitempty"` // nil if there are none, or consumers are still held back
 	Trials  *Trials      `json:"trials,omitempty"`  // nil below cluster level 6
 

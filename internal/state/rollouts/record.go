@@ -47,6 +47,10 @@ type Record struct {
 	// wire.Survivors.Processes of that time. Nodes before 0.9.0 ignore it.
 	Passed map[string]int64 `json:"passed,omitempty"`
 
+	// Untested is the wire.Untested.Case for which the pipeline has stopped. The phase stays, because older nodes
+	// ignore a record with an unknown phase.
+	Untested string `json:"untested,omitempty"`
+
 	Stages *Stages `json:"stages,omitempty"` // nil if all consumers get the change at once
 }
 
@@ -54,6 +58,18 @@ type Record struct {
 func (r *Record) Encode() []byte {
 	value, _ := json.Marshal(r) // strings and numbers can't fail
 	return value
+}
+
+// NoteUntested notes that the pipeline stops without an undo. s is the last status that it has read.
+func (r *Record) NoteUntested(s *wire.RolloutStatus) {
+	switch {
+	case s.Untested != nil:
+		r.Untested = s.Untested.Case
+	case len(s.SickServices) > 0:
+		r.Untested = wire.UntestedOutage
+	default:
+		r.Untested = wire.UntestedEarlier
+	}
 }
 
 const recordSuffix = "@rollout"

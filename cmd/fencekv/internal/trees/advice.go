@@ -89,6 +89,9 @@ func AdviseStuckStatus(ctx context.Context, caller *cli.Caller, s *wire.RolloutS
 	return advice
 }
 
+// AdviseTakeOver is the way on from a stuck rollout that holds instances back.
+const AdviseTakeOver = "To replace it with a correction: run apply --take-over with the corrected files"
+
 // AdviseStuck says how to end the stuck rollout of a revision.
 func AdviseStuck(prefix string, revision uint64) string {
 	return "To undo it: " + EndCommand("abort", prefix, revision) + "\nTo keep it: " + EndCommand("accept", prefix, revision)
