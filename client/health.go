@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 )
@@ -16,6 +17,8 @@ const (
 
 	failuresToSicken = 3
 	passesToHeal     = 2
+	// failuresToWarn need not come in a row.
+	failuresToWarn = 3
 
 	defaultHealthyWithin = time.Minute
 )
@@ -48,6 +51,11 @@ type healthState struct {
 	failure string // of the last check. It stays the same while the program is sick
 	stopped bool   // a shutdown has begun, so no further check counts
 
+	// warning is a failure that has not made the program sick. Each report pushes an older one out of the history
+	// that rollouts read, so it is set at most once while unproven, and once while well.
+	warning  string
+	failures int // while well with these values
+
 	call     healthCall
 	due      time.Time // of the next check
 	timeout  time.Time // of the open check; zero if there is none
@@ -57,6 +65,7 @@ type healthState struct {
 // change notes that the program is about to use other values.
 func (h *healthState) change() {
 	h.enter(healthChanging)
+	h.failures = 0
 	h.closeCheck()
 }
 
@@ -132,7 +141,13 @@ func (h *healthState) count(failure string) {
 	switch {
 	case h.phase == healthUnproven && passed:
 		h.enter(healthWell)
+	case h.phase == healthUnproven:
+		h.warning = cmp.Or(h.warning, failure)
 	case h.phase == healthWell && !passed:
+		h.failures++
+		if h.failures == failuresToWarn {
+			h.warning = failure
+		}
 		h.extendStreak(failuresToSicken, healthSick)
 	case h.phase == healthSick && passed:
 		h.extendStreak(passesToHeal, healthWell)
@@ -148,7 +163,7 @@ func (h *healthState) extendStreak(enough int, next healthPhase) {
 	}
 }
 
-func (h *healthState) enter(phase healthPhase) { h.phase, h.streak = phase, 0 }
+func (h *healthState) enter(phase healthPhase) { h.phase, h.streak, h.warning = phase, 0, "" }
 
 func (h *healthState) closeCheck() {
 	h.timeout = time.Time{}

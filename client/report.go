@@ -254,6 +254,9 @@ func (r *Reporter) compose() {
 	if sick {
 		r.newest.Reason = sickPrefix + r.reasons.shown(r.check.failure, t, true)
 	}
+	if r.check != nil && r.said.state == wire.ConsumerHealthy {
+		r.newest.CheckFailure = r.reasons.shown(r.check.warning, t, true)
+	}
 	if state == wire.ConsumerHealthy {
 		r.newest.Running, r.newest.RunningHeld = t.Revision, t.Held
 	}

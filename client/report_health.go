@@ -49,14 +49,15 @@ func (h *healthCheck) combine(said string) (state string, sick bool) {
 	return wire.ConsumerTrying, false
 }
 
-// onHealth handles an event of the check, and reports a new phase.
+// onHealth handles an event of the check, and reports a new phase or warning.
 func (r *Reporter) onHealth(event func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	before := r.check.phase
+	phase, warning := r.check.phase, r.check.warning
 	event()
 	r.advanceHealth()
-	if r.check.phase != before && r.said.state == wire.ConsumerHealthy {
+	isNew := r.check.phase != phase || r.check.warning != warning
+	if isNew && r.said.state == wire.ConsumerHealthy {
 		r.compose()
 		r.send()
 	}

@@ -36,6 +36,11 @@ func TestGo(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { runHealthCase(t, c, newGoAdapter(t)) })
 		})
 	}
+	for _, c := range checkFailureCases {
+		t.Run("check failure "+c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { playHealthCase(t, c, newGoAdapter(t), true) })
+		})
+	}
 	runLossyProxy(t, func(t *testing.T, run func(adapter)) {
 		synctest.Test(t, func(t *testing.T) { run(newGoAdapter(t)) })
 	})
@@ -90,7 +95,7 @@ func javaScriptAdapter(t *testing.T, client string) []string {
 }
 
 // runProgram runs all cases against an adapter that is a program.
-func runProgram(t *testing.T, name string, args ...string) {
+func runProgram(t *testing.T, name string, args ...string) *adapterProgram {
 	p := startProgram(t, name, args...)
 	p.runCalls(t)
 	for _, c := range slices.Concat(loadCases, lossyCases, reportCases) {
@@ -100,6 +105,13 @@ func runProgram(t *testing.T, name string, args ...string) {
 		p.run(t, c.name, func(t *testing.T) { runHealthCase(t, c, p.adapt) })
 	}
 	runLossyProxy(t, func(_ *testing.T, run func(adapter)) { run(p.adapt) })
+	return p
+}
+
+func (p *adapterProgram) runCheckFailureCases(t *testing.T) {
+	for _, c := range checkFailureCases {
+		p.run(t, "check failure "+c.name, func(t *testing.T) { playHealthCase(t, c, p.adapt, true) })
+	}
 }
 
 // adapterProgram is an adapter that runs as another process.

@@ -114,7 +114,12 @@ func at(second float64, kind faultKind) fault {
 	return fault{kind, "123", 1000 * second, 1000 * second}
 }
 
+// runHealthCase leaves out the reports that only add a failed check. checkfailure_test.go has those.
 func runHealthCase(t *testing.T, c healthCase, client adapter) {
+	playHealthCase(t, c, client, false)
+}
+
+func playHealthCase(t *testing.T, c healthCase, client adapter, withCheckFailures bool) {
 	cluster := newPlayedCluster(c.faults)
 	c.order.Call, c.order.Endpoints = "health", endpointsOf(3)
 	if verdict := client(c.order, cluster.respond); verdict.Outcome != "applied" {
@@ -125,13 +130,22 @@ func runHealthCase(t *testing.T, c healthCase, client adapter) {
 		want = append(want, strings.TrimSpace(line))
 	}
 	var got, checks []string
+	var last wire.ConsumerReport
 	for _, x := range cluster.exchanges {
 		second := fmt.Sprint(math.Round(x.atMs / 1000))
 		switch x.kind {
 		case "check":
 			checks = append(checks, second)
 		case "put", "update":
-			got = append(got, second+" "+cluster.describeReport(t, reportIn(x)))
+			report := reportIn(x)
+			hidden := !withCheckFailures && report.CheckFailure != ""
+			if hidden {
+				report.CheckFailure = ""
+			}
+			if !hidden || !cmp.Equal(report, last) {
+				got = append(got, second+" "+cluster.describeReport(t, report))
+			}
+			last = report
 		case "farewell":
 			got = append(got, second+" "+describeFarewell(x))
 		}
@@ -168,6 +182,9 @@ func (c *playedCluster) describeReport(t *testing.T, r wire.ConsumerReport) stri
 			t.Errorf("a sick report says %s, with the reason %q", r.State, r.Reason)
 		}
 		state, detail = "sick", ": "+rest
+	}
+	if r.CheckFailure != "" {
+		detail += " (" + r.CheckFailure + ")"
 	}
 	text := fmt.Sprint(state, " ", c.served[r.Revision])
 	add := func(name string, revision uint64) {
