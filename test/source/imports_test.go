@@ -23,7 +23,7 @@ func imports() map[string][]string {
 			"internal/ops/authority", "internal/state/backupdir", "internal/state/backupfile", "internal/certs", "internal/sys/durable", "internal/ops/load", "internal/ops/local", "internal/sys/memory",
 			"internal/text/accessjson", "internal/state/accessinput", "internal/cacheorigin", "internal/calltrace", "internal/sys/datadir", "internal/sys/keyfile", "internal/sys/envproxy", "internal/state/format1", "cmd/fencekv/internal/migrate",
 			"internal/ops/doctor", "internal/text/document", "internal/server", "internal/ops/survey", "internal/text/textfile", "internal/trouble", "internal/text/yamlfile", "internal/sys/platform",
-			"internal/state/history", "internal/state/jobs", "internal/sqlguard/mysqlguard", "internal/sqlguard/pgcheck", "internal/sqlguard/pgguard", "internal/text/redact", "internal/text/shell", "internal/state/rollouts", "internal/state/storeid", "internal/compat", "internal/version",
+			"internal/state/history", "internal/state/jobs", "internal/sqlguard/mysqlguard", "internal/sqlguard/pgcheck", "internal/sqlguard/pgguard", "internal/text/redact", "internal/text/shell", "internal/state/rollouts", "internal/state/steering", "internal/state/storeid", "internal/compat", "internal/version",
 		},
 		"cmd/fencekv/internal/migrate": {"cluster", "cluster/storage", "fsm", "snapshot", "internal/sys/datadir", "internal/sys/durable", "internal/state/epoch", "internal/state/format1", "internal/ops/local", "internal/sys/randomid", "internal/sys/platform"},
 
@@ -89,6 +89,7 @@ func imports() map[string][]string {
 		"internal/text/redact":         {},
 		"internal/text/shell":          {},
 		"internal/state/rollouts":      {"fsm", "httpapi/wire", "internal/state/history"},
+		"internal/state/steering":      {"httpapi/wire", "internal/state/rollouts"},
 		"internal/server":              {"cluster", "fsm", "httpapi", "httpapi/wire", "internal/certs", "internal/sys/coalesce", "internal/sys/durable", "internal/sys/socket", "internal/text/textfile", "internal/sys/platform", "internal/trouble", "internal/text/shell"},
 		"internal/text/yamlfile":       {"internal/compat", "internal/text/textfile"},
 		"internal/sys/lookup":          {},

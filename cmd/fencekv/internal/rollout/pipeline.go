@@ -5,17 +5,22 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"net/url"
+	"strings"
+	"time"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/masking"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/steering"
 )
 
 // Verify is run for a plan without changes, before any lock is taken. A job that is run again must not
@@ -65,144 +70,224 @@ func (r *Flags) resume(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.
 	return trees.Outdated(p.Have.Prefix, since.Changes, "Nothing was applied. Check these changes before you run the command again.")
 }
 
-// pipeline writes a change, watches its consumers, and undoes the change if they don't work with it.
-// It makes all writes with one token, so the store refuses them once somebody else has taken over.
-type pipeline struct {
+const checkTimeout = time.Minute
+
+// setup is what all parts of a run share.
+type setup struct {
 	*Flags
-	app    *cli.App
-	client *cli.Caller
-	prefix string
-	dry    bool // it only prepares, and has no lock
-
-	changes []tree.Change
-	kinds   tree.Kinds   // that the changes write
-	before  *client.Tree // read under the lock, so the undo doesn't depend on the store's history
-	guard   trees.Guard
-	record  rollouts.Record
-	secrets *masking.Mask // nil until mask is called
-
-	recorded bool          // the store has had the record
-	ended    *wire.Rollout // nil unless somebody else has aborted or accepted it
-
-	seen map[life]wire.Consumer // during stages, or if trials are repeated
-
-	unseen       unseenWarnings
-	toldOfChecks bool // the user knows which services have health checks
-
-	warned   bool   // of services without a canary
-	canaries int    // counts the admissions of consumers for whom no other one can speak
-	bakeFrom uint64 // the highest wire.Trials.BakeFrom
-
-	stage   *stageClock         // of the open stage; nil except in a rollouts.SurvivorTrial
-	passed  *wire.RolloutStatus // with which the last stage of this run has passed; may be nil
-	unbaked bool                // consumers were admitted since the last bake began
-	unsaved bool                // the store may lack some of record.Passed
-	latest  *wire.RolloutStatus // the last one that prepare or await has read
+	app     *cli.App
+	client  *cli.Caller
+	prefix  string
+	changes []tree.Change // empty if the run only watches
 }
 
-func (r *Flags) newPipeline(a *cli.App, c *cli.Caller, plan *plans.Plan) *pipeline {
-	return &pipeline{Flags: r, app: a, client: c, prefix: plan.Have.Prefix, changes: plan.Changes, kinds: plan.Want.Kinds}
+// pipeline performs the steps of a rollout. Package steering chooses them, and the narrator puts them into words.
+type pipeline struct {
+	*setup
+	backup   *backup
+	recorder *recorder
+	narrator *narrator
 }
 
 // Run rolls a plan out. ctx ends when the lock of the prefix is lost, or at Ctrl-C.
 func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.Plan, token uint64, f *plans.Flags) error {
-	p := r.newPipeline(a, c, plan)
-	p.record = rollouts.Record{Phase: wire.PhaseRolling, Holder: cli.DefaultHolder(a), Token: token, Changes: int64(len(p.changes)), Reason: f.Reason, Yields: true, KnowsUnrelated: true}
-	if err := p.prepare(ctx, plan); err != nil {
+	ready := r.newPreparation(a, c, plan)
+	ready.record = rollouts.Record{Phase: wire.PhaseRolling, Holder: cli.DefaultHolder(a), Token: token, Changes: int64(len(plan.Changes)), Reason: f.Reason, Yields: true, KnowsUnrelated: true}
+	if err := ready.prepare(ctx, plan); err != nil {
 		return err
 	}
-	alive, err := c.Lock(ctx, rollouts.PipelineLock(p.prefix, token), client.LockOptions{Holder: p.record.Holder})
+	p := &pipeline{setup: ready.setup, backup: ready.backup, narrator: ready.narrator, recorder: &recorder{client: c, prefix: ready.prefix, token: token}}
+	record := ready.record
+	alive, err := c.Lock(ctx, rollouts.PipelineLock(p.prefix, token), client.LockOptions{Holder: record.Holder})
 	if err != nil {
 		return fmt.Errorf("%s takes a lock under %s%s: %w", p.nameOf("rollout"), wire.RolloutPrefix, p.prefix, err)
 	}
 	defer func() { _ = alive.Release(context.WithoutCancel(ctx)) }() // if this fails, the lease ends by itself
 	if len(p.changes) == 0 {
 		var written uint64
-		written, err = p.writeRecord(ctx)
-		p.record.Revision = cmp.Or(p.record.Revision, written) // stages that it continues keep that of their change
-	} else if p.record.Revision, err = plan.Commit(ctx, a, c.Client, token, f, p.recordOp()); err == nil {
-		fmt.Fprintf(a.Stderr, "%s applied%s\n", term.CountOf(len(p.changes), "change"), cli.AtRevision(f.Revisions, p.record.Revision))
+		written, err = p.recorder.writeRecord(ctx, &record)
+		record.Revision = cmp.Or(record.Revision, written) // stages that it continues keep that of their change
+	} else if record.Revision, err = plan.Commit(ctx, a, c.Client, token, f, recordOp(p.prefix, &record, client.Condition{})); err == nil {
+		fmt.Fprintf(a.Stderr, "%s applied%s\n", term.CountOf(len(p.changes), "change"), cli.AtRevision(f.Revisions, record.Revision))
 	}
 	if err != nil {
 		return err
 	}
-	p.recorded = true
-	p.warnOfUnseen(p.latest)
-	s, err := p.watch(alive.Context())
-	if err == nil {
-		err = p.finish(ctx, s)
-	} else if !p.noticeEnd(ctx) {
-		err = p.undo(ctx, err)
+	p.recorder.recorded = true
+	state, step := steering.Start(p.settings(), record, time.Now())
+	p.narrator.begin(alive.Context(), state)
+	return p.end(ctx, p.steer(alive.Context(), turn{state: state, step: step}))
+}
+
+func (s *setup) settings() steering.Settings {
+	return steering.Settings{
+		Bake: s.bake, Timeout: s.timeout, MinConsumers: int64(s.consumers), HasCheck: s.check != "",
+		SkipsIdleBakes: s.HasTarget(), Resumes: len(s.changes) == 0, UndoesUntested: compat.UntestedRollouts.On(),
 	}
-	if p.ended != nil {
-		return p.yield()
+}
+
+// turn is a step, together with what has led to it.
+type turn struct {
+	state  steering.State
+	step   steering.Step
+	status *wire.RolloutStatus // nil after an error
+	err    error               // of the previous step, or of reading the status
+}
+
+// steer performs steps, and returns the first one that ends the rollout or its undo.
+func (p *pipeline) steer(ctx context.Context, t turn) turn {
+	defer p.narrator.showProgress()()
+	for {
+		p.narrator.tell(ctx, t)
+		stored, err := p.perform(ctx, t)
+		if err == nil {
+			err = pause(ctx, t.step.Pause)
+		}
+		facts := steering.Facts{Stored: stored, Interrupted: err != nil}
+		if err == nil {
+			facts.Status, err = p.readStatus(ctx, &t.state)
+		}
+		if ctx.Err() != nil {
+			facts.Status, facts.Interrupted, err = nil, true, whyEnded(ctx)
+		}
+		facts.Now = time.Now()
+		state, step := steering.Next(t.state, facts)
+		if t = (turn{state, step, facts.Status, err}); step.IsEnd() {
+			p.narrator.tell(ctx, t)
+			return t
+		}
+	}
+}
+
+// perform reports whether it has stored the record. An error interrupts the run.
+func (p *pipeline) perform(ctx context.Context, t turn) (stored bool, err error) {
+	switch t.step.Action {
+	case steering.Admit:
+		_, err := p.recorder.writeRecord(ctx, &t.state.Record)
+		if isOutage(err) { // the next status shows whether the write has to be made again
+			return false, nil
+		}
+		return err == nil, err
+	case steering.Save:
+		_, err := p.recorder.writeRecord(ctx, &t.state.Record) // the next status shows a lost lock
+		return err == nil, nil
+	case steering.Bake:
+		_, err := p.recorder.writeRecord(ctx, &t.state.Record)
+		p.narrator.announceBake(ctx, t.status)
+		return err == nil, nil
+	case steering.Check:
+		return false, p.runCheck(ctx)
+	}
+	return false, nil
+}
+
+// end performs the step that ends the rollout, and returns how the command exits.
+func (p *pipeline) end(ctx context.Context, t turn) error {
+	var exit error = cli.ExitStatus(wire.ExitRollout)
+	switch action := t.step.Action; {
+	case action == steering.Finish:
+		exit = p.finish(ctx, t)
+	case action == steering.Yield:
+		p.recorder.ended = t.status.Rollout
+	case p.recorder.noticeEnd(ctx): // that is the real reason for the failure
+	case action == steering.Undo:
+		exit = p.undo(ctx, t)
+	case action == steering.Hold:
+		p.narrator.explainHold(ctx, t)
+	case action == steering.Leave:
+		p.narrator.explainLeave(ctx, t)
+	}
+	if ended := p.recorder.ended; ended != nil {
+		return p.narrator.explainYield(ended)
+	}
+	return exit
+}
+
+// finish records that the rollout has succeeded.
+func (p *pipeline) finish(ctx context.Context, t turn) error {
+	details := p.narrator.readDetails(ctx)
+	_, err := p.recorder.writeRecord(ctx, &t.state.Record)
+	switch {
+	case err == nil:
+		p.narrator.announceSuccess(t.status, details)
+	case !errors.Is(err, errEnded):
+		cli.Notef(p.app, "fencekv: the consumers work with the change, but the rollout could not be marked as done\n")
 	}
 	return err
 }
 
-func (p *pipeline) recordOp() client.Op { return p.recordOpIf(client.Condition{}) }
-
-func (p *pipeline) recordOpIf(c client.Condition) client.Op {
-	return client.PutOp(rollouts.RecordKey(p.prefix), p.record.Encode(), c).WithContentType(wire.TypeJSON)
-}
-
-// writeRecord stores only the record. That is outside the prefix, so a check makes it depend on the token.
-func (p *pipeline) writeRecord(ctx context.Context) (uint64, error) {
-	return p.write(ctx, []client.Op{client.CheckOp(p.prefix+"@rollout", client.Absent())})
-}
-
-// write stores the record together with ops, and returns the revision. It continues after ctx has
-// ended, because only the store knows whether the token is still valid.
-func (p *pipeline) write(ctx context.Context, ops []client.Op, options ...client.WriteOption) (uint64, error) {
-	ctx, options = context.WithoutCancel(ctx), append(options, client.Fence(p.record.Token))
-	for {
-		unended, err := p.ifUnended(ctx)
-		if err != nil {
-			return 0, err
-		}
-		done, err := p.client.Txn(ctx, p.prefix, append(slices.Clip(ops), p.recordOpIf(unended)), options...)
-		if err == nil {
-			return done.Revision, nil
-		}
-		if _, unknown := errors.AsType[*client.UnknownError](err); !unknown && p.noticeEnd(ctx) {
-			return 0, errEnded
-		}
-		if !isRecordMismatch(err, p.prefix) { // otherwise an earlier write of this pipeline has arrived late
-			return 0, err
-		}
-	}
-}
-
-// finish records that the rollout has succeeded.
-func (p *pipeline) finish(ctx context.Context, s *wire.RolloutStatus) error {
-	details := p.readDetails(ctx)
-	p.record.Phase, p.record.Passed = wire.PhaseDone, nil
-	if _, err := p.writeRecord(ctx); errors.Is(err, errEnded) {
-		return err
-	} else if err != nil {
-		cli.Notef(p.app, "fencekv: the consumers work with the change, but the rollout could not be marked as done\n")
+// undo writes the old values back, and waits until the consumers have them.
+func (p *pipeline) undo(ctx context.Context, t turn) error {
+	p.narrator.announceFailure(t)
+	record := t.state.Record
+	record.Failure = fmt.Sprintf("%.*s", maxFailure, p.narrator.describeFailure(t).Error())
+	p.narrator.noteConsumers(ctx)
+	if err := p.recorder.writeBack(ctx, &record, p.backup); err != nil {
+		p.narrator.explainFailedUndo(err)
 		return err
 	}
-	if p.bake == 0 {
-		cli.Notef(p.app, "warning: apply did not keep watching, so a later crash undoes nothing%s\n",
-			cmp.Or(p.adviseLine("To keep watching", "bake: 1m"), ". Next time, add --bake 1m"))
+	fmt.Fprintln(p.app.Stderr, "the old values are back in the store")
+	if ctx.Err() == nil {
+		p.narrator.announceOldValues(ctx, p.steer(ctx, turn{state: t.state}))
+		p.narrator.nameEnded(ctx)
 	}
-	if s.Counts.Gone > 0 {
-		how := cmp.Or(term.Mark(p.record.Policy().HasSuccessors(), "during the rollout"), "without trying the change")
-		cli.Notef(p.app, "fencekv: %s stopped reporting %s%s\n", term.CountOf(int(s.Counts.Gone), "consumer"), how, namesOf(s, wire.ConsumerGone))
+	return cli.ExitStatus(wire.ExitRollout)
+}
+
+func withStages(q url.Values) { q.Set("stages", "true") }
+
+// readStatus masks the reasons of consumers again, because those may not know the earlier values.
+func (p *pipeline) readStatus(ctx context.Context, state *steering.State) (*wire.RolloutStatus, error) {
+	var options []client.ReadOption
+	if state.NeedsProgress() {
+		options = append(options, withStages)
 	}
-	if s.Counts.Dropped > 0 {
-		cli.Notef(p.app, "fencekv: %s had stopped reporting, and may run with old values%s\n", term.CountOf(int(s.Counts.Dropped), "consumer"), namesOf(s, wire.ConsumerDropped))
+	s, err := trees.ReadRollout(ctx, p.client, p.prefix, namedConsumers, options...)
+	if err != nil {
+		return nil, err
 	}
-	if s.Counts.Unrelated > 0 {
-		cli.Notef(p.app, "warning: %s failed for other reasons, and could not test the change%s\nTo see why: %s\n",
-			term.CountOf(int(s.Counts.Unrelated), "consumer"), namesOf(s, wire.ConsumerRefused, wire.ConsumerLost), trees.StatusCommand(p.prefix))
+	for i, c := range s.Consumers {
+		if c.Reason != "" {
+			s.Consumers[i].Reason = p.backup.mask(ctx).Hide(c.Reason)
+		}
 	}
-	p.warnOfUnseen(s)
-	p.noteStops(details.Audience)
-	if u := details.Untried; u != nil {
-		cli.Notef(p.app, "warning: no consumer has tried %s\n", listNames(u.Keys, int64(len(u.Keys))+u.More))
+	return &s, nil
+}
+
+// runCheck runs --check. If that fails, it prints the end of its output, which stays out of the store.
+func (p *pipeline) runCheck(ctx context.Context) error {
+	limited, cancel := context.WithTimeoutCause(ctx, checkTimeout, fmt.Errorf("it was stopped after %s", checkTimeout))
+	defer cancel()
+	var output masking.Output
+	c := proc.Shell(p.check)
+	c.Env, c.Stdout, c.Stderr, c.Background = cli.WithoutCredential(p.app.Environ), &output, &output, true
+	err := proc.Run(limited, c)
+	switch {
+	case ctx.Err() != nil:
+		return whyEnded(ctx)
+	case err == nil:
+		return nil
 	}
-	fmt.Fprintf(p.app.Stderr, "rolled out: %s\n", trees.DescribeCounts(s.Counts))
-	return nil
+	for line := range strings.Lines(output.End(p.backup.mask(ctx))) {
+		fmt.Fprintln(p.app.Stderr, "--check:", term.Printable(strings.TrimSpace(line)))
+	}
+	return fmt.Errorf("--check: %w", err)
+}
+
+// pause waits for d. It returns an error if ctx ends first.
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return whyEnded(ctx)
+	}
+}
+
+// whyEnded says why the context of a pipeline has ended.
+func whyEnded(ctx context.Context) error {
+	if _, lost := errors.AsType[*client.LeaseLostError](context.Cause(ctx)); lost {
+		return errLockLost
+	}
+	return context.Cause(ctx)
 }

@@ -32,21 +32,21 @@ func audienceOf(s *wire.RolloutStatus) *wire.Audience {
 
 // readDetails returns what the nodes know about the trial. If that fails, it returns no details, because only
 // messages depend on them.
-func (p *pipeline) readDetails(ctx context.Context) *wire.StageProgress {
-	s, err := trees.ReadRollout(ctx, p.client, p.prefix, 1, withStages)
+func (n *narrator) readDetails(ctx context.Context) *wire.StageProgress {
+	s, err := trees.ReadRollout(ctx, n.client, n.prefix, 1, withStages)
 	if err != nil || s.Stages == nil {
 		return &wire.StageProgress{}
 	}
 	return s.Stages
 }
 
-func (p *pipeline) atTerminal() bool { return p.app.ScreenOf(p.app.Stderr).IsTerminal() }
+func (n *narrator) atTerminal() bool { return n.app.ScreenOf(n.app.Stderr).IsTerminal() }
 
 // describeForScreen is describeProgress. At a terminal, the last stage counts only the consumers to which the change
 // makes a difference, as the earlier ones do. Logs keep their text.
-func (p *pipeline) describeForScreen(s *wire.RolloutStatus) string {
+func (n *narrator) describeForScreen(s *wire.RolloutStatus) string {
 	a := audienceOf(s)
-	if a == nil || a.Admitted == 0 || s.HeldBy == s.Prefix || !p.atTerminal() {
+	if a == nil || a.Admitted == 0 || s.HeldBy == s.Prefix || !n.atTerminal() {
 		return describeProgress(s)
 	}
 	return fmt.Sprintf("%d of %s healthy%s", a.Healthy, term.CountOf(int(a.Admitted), "affected consumer"), describeUnfilled(s))
@@ -54,10 +54,10 @@ func (p *pipeline) describeForScreen(s *wire.RolloutStatus) string {
 
 // nameCanaries returns some of those whom the stages have admitted, as in " on web1, web2". It is for the
 // progress line, which names them before they are healthy.
-func (p *pipeline) nameCanaries(s *wire.RolloutStatus) string {
+func (n *narrator) nameCanaries(s *wire.RolloutStatus) string {
 	const most = 2 // the line is cut at the edge of the screen
 	a := audienceOf(s)
-	if a == nil || len(a.Names) == 0 || s.HeldBy != s.Prefix || !p.atTerminal() {
+	if a == nil || len(a.Names) == 0 || s.HeldBy != s.Prefix || !n.atTerminal() {
 		return ""
 	}
 	return " on " + listNames(a.Names[:min(len(a.Names), most)], a.Admitted)
@@ -65,33 +65,33 @@ func (p *pipeline) nameCanaries(s *wire.RolloutStatus) string {
 
 // describeAudience is for a status whose admitted consumers are healthy. It names them at a terminal, and says once
 // what the rollout can't notice.
-func (p *pipeline) describeAudience(ctx context.Context, s *wire.RolloutStatus) {
+func (n *narrator) describeAudience(ctx context.Context, s *wire.RolloutStatus) {
 	a := audienceOf(s)
-	if !p.needsProgress() {
-		a = p.readDetails(ctx).Audience
+	if !n.state.NeedsProgress() {
+		a = n.readDetails(ctx).Audience
 	}
 	if a == nil {
 		return
 	}
-	if p.atTerminal() && a.Admitted > 0 {
-		cli.Notef(p.app, "with the change: %s\n", listNames(a.Names, a.Admitted))
+	if n.atTerminal() && a.Admitted > 0 {
+		cli.Notef(n.app, "with the change: %s\n", listNames(a.Names, a.Admitted))
 	}
-	if p.toldOfChecks {
+	if n.toldOfChecks {
 		return
 	}
-	p.toldOfChecks = true
-	if p.check == "" {
-		p.noteUnchecked(a.Checks)
+	n.toldOfChecks = true
+	if n.check == "" {
+		n.noteUnchecked(a.Checks)
 	}
 	hasCheck := slices.ContainsFunc(a.Checks, func(c wire.ServiceChecks) bool { return c.Checked > 0 })
-	if hasCheck && p.bake > 0 && p.bake < minCheckedBake {
-		cli.Notef(p.app, "warning: health checks take %s to report a failure, so a bake of %s may miss it. Bake for at least %s\n",
-			checkDelay, p.bake, minCheckedBake)
+	if hasCheck && n.bake > 0 && n.bake < minCheckedBake {
+		cli.Notef(n.app, "warning: health checks take %s to report a failure, so a bake of %s may miss it. Bake for at least %s\n",
+			checkDelay, n.bake, minCheckedBake)
 	}
 }
 
 // noteUnchecked names the services in which consumers lack a health check, each by one of those.
-func (p *pipeline) noteUnchecked(services []wire.ServiceChecks) {
+func (n *narrator) noteUnchecked(services []wire.ServiceChecks) {
 	var names []string
 	var unchecked int64
 	for _, c := range services {
@@ -104,13 +104,13 @@ func (p *pipeline) noteUnchecked(services []wire.ServiceChecks) {
 		return
 	}
 	slices.Sort(names)
-	cli.Notef(p.app, "note: apply notices only crashes and refusals of %s without a health check, in the service%s of %s\n",
+	cli.Notef(n.app, "note: apply notices only crashes and refusals of %s without a health check, in the service%s of %s\n",
 		term.CountOf(int(unchecked), "consumer"), term.Mark(len(names) > 1, "s"), joinNames(names))
 }
 
 // noteStops says who has stopped with the change. Another process of their service may have vouched for them. a
 // may be nil.
-func (p *pipeline) noteStops(a *wire.Audience) {
+func (n *narrator) noteStops(a *wire.Audience) {
 	if a == nil || len(a.Stops) == 0 {
 		return
 	}
@@ -123,7 +123,7 @@ func (p *pipeline) noteStops(a *wire.Audience) {
 		names = append(names, fmt.Sprintf("%s (%s)", s.Name, times))
 	}
 	all := int64(len(names)) + a.MoreStops
-	cli.Notef(p.app, "note: %s stopped with the change: %s\nIf that was not planned, the new values may make a liveness probe fail\n",
+	cli.Notef(n.app, "note: %s stopped with the change: %s\nIf that was not planned, the new values may make a liveness probe fail\n",
 		term.CountOf(int(all), "consumer"), listNames(names, all))
 }
 

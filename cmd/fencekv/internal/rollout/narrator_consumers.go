@@ -18,36 +18,36 @@ type life struct {
 
 // noteConsumers remembers the consumers, so that messages can name those that end. The status omits those that
 // have stopped or were replaced, and after an undo also the dead.
-func (p *pipeline) noteConsumers(ctx context.Context) {
-	if !p.needsProgress() {
+func (n *narrator) noteConsumers(ctx context.Context) {
+	if !n.state.NeedsProgress() {
 		return
 	}
-	s, err := trees.ReadRollout(ctx, p.client, p.prefix, wire.MaxPage)
+	s, err := trees.ReadRollout(ctx, n.client, n.prefix, wire.MaxPage)
 	if err != nil || s.Change == nil { // only a message depends on it
 		return
 	}
-	if p.seen == nil {
-		p.seen = map[life]wire.Consumer{}
+	if n.seen == nil {
+		n.seen = map[life]wire.Consumer{}
 	}
 	for _, c := range s.Consumers {
 		endedBefore := (hasEnded(c) || c.Restarted) && c.At < s.Change.At // such times sort as text
 		if !endedBefore && c.State != wire.ConsumerDropped {
-			p.seen[life{c.Name, c.StartedMs}] = c
+			n.seen[life{c.Name, c.StartedMs}] = c
 		}
 	}
 }
 
 // findEnded returns the names of the noted consumers that no longer run, and whether one was seen to fail.
-func (p *pipeline) findEnded(ctx context.Context) (names []string, failed bool) {
-	if len(p.seen) == 0 {
+func (n *narrator) findEnded(ctx context.Context) (names []string, failed bool) {
+	if len(n.seen) == 0 {
 		return nil, false
 	}
-	s, err := trees.ReadRollout(ctx, p.client, p.prefix, wire.MaxPage)
+	s, err := trees.ReadRollout(ctx, n.client, n.prefix, wire.MaxPage)
 	if err != nil {
 		return nil, false
 	}
 	complete := len(s.Consumers) < wire.MaxPage
-	for _, c := range p.seen {
+	for _, c := range n.seen {
 		runs := slices.ContainsFunc(s.Consumers, func(now wire.Consumer) bool {
 			return now.Name == c.Name && now.StartedMs == c.StartedMs && !hasEnded(now)
 		})
@@ -61,8 +61,8 @@ func (p *pipeline) findEnded(ctx context.Context) (names []string, failed bool) 
 }
 
 // nameEnded says which of the noted consumers no longer run.
-func (p *pipeline) nameEnded(ctx context.Context) {
-	names, failed := p.findEnded(ctx)
+func (n *narrator) nameEnded(ctx context.Context) {
+	names, failed := n.findEnded(ctx)
 	if len(names) == 0 {
 		return
 	}
@@ -70,7 +70,7 @@ func (p *pipeline) nameEnded(ctx context.Context) {
 	if failed {
 		advice = "Restart those that have crashed, unless they were restarted or replaced"
 	}
-	cli.Notef(p.app, "fencekv: %s ended during the rollout: %s\n%s\n", term.CountOf(len(names), "consumer"), joinNames(names), advice)
+	cli.Notef(n.app, "fencekv: %s ended during the rollout: %s\n%s\n", term.CountOf(len(names), "consumer"), joinNames(names), advice)
 }
 
 // joinNames lists the first names, and counts the others.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -18,19 +17,34 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
-	"github.com/fencekv/fencekv/internal/text/document"
+	"github.com/fencekv/fencekv/internal/text/jsonerror"
 	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
 // recordSize is more than the key and the value of a record need in a transaction.
 const recordSize = 16 << 10
 
+// preparation finds out whether a change can be watched and undone, and makes its first record.
+type preparation struct {
+	*setup
+	dry      bool // it has no lock, and no run follows
+	narrator *narrator
+
+	record rollouts.Record
+	backup *backup
+}
+
+func (r *Flags) newPreparation(a *cli.App, c *cli.Caller, plan *plans.Plan) *preparation {
+	s := &setup{Flags: r, app: a, client: c, prefix: plan.Have.Prefix, changes: plan.Changes}
+	return &preparation{setup: s, narrator: &narrator{setup: s}}
+}
+
 // Preview returns the error with which Run would refuse the plan itself. It needs only the right to read.
 func (r *Flags) Preview(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.Plan) error {
 	if !r.On || len(plan.Changes) == 0 {
 		return nil
 	}
-	p := r.newPipeline(a, c, plan)
+	p := r.newPreparation(a, c, plan)
 	p.dry = true
 	return p.prepare(ctx, plan)
 }
@@ -46,7 +60,7 @@ func (r *Flags) TurnOffWithoutConsumers(ctx context.Context, c *cli.Caller, pref
 
 // refuseForNow returns a refusal that is about the state of the fleet or the cluster. A preview only warns of it,
 // because that state may change before the plan is applied.
-func (p *pipeline) refuseForNow(refusal error) error {
+func (p *preparation) refuseForNow(refusal error) error {
 	if refusal == nil || !p.dry {
 		return refusal
 	}
@@ -55,26 +69,22 @@ func (p *pipeline) refuseForNow(refusal error) error {
 }
 
 // prepare reads the old values. It returns an error if the change could not be watched or undone.
-func (p *pipeline) prepare(ctx context.Context, plan *plans.Plan) error {
+func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 	s, err := trees.ReadRollout(ctx, p.client, p.prefix, 1)
 	if err != nil {
 		return err
 	}
-	p.latest = &s
+	p.narrator.latest = &s
 	if p.dry || p.app.Flags.Output != cli.AsJSON { // otherwise a refusal must be all that stderr has
-		p.warnOfUnseen(&s)
+		p.narrator.warnOfUnseen(&s)
 	}
 	if err := p.refuseForNow(p.checkConsumers(&s)); err != nil {
 		return err
 	}
-	if p.before, err = p.client.Tree(ctx, p.prefix); err != nil {
+	if p.backup, err = readBackup(ctx, p.setup, plan); err != nil {
 		return err
 	}
-	maps.DeleteFunc(p.before.Keys, func(_ string, k client.TreeKey) bool { return !document.IsConfiguration(k.ContentType, k.Leased) })
-	if p.guard, err = trees.NewGuard(ctx, p.client.Client, p.prefix); err != nil {
-		return err
-	}
-	p.record.Keys = len(p.before.Keys) + plan.Count(tree.Add) - plan.Count(tree.Delete)
+	p.record.Keys = len(p.backup.before.Keys) + plan.Count(tree.Add) - plan.Count(tree.Delete)
 	if err := p.refuseForNow(p.prepareTrials(ctx)); err != nil {
 		return err
 	}
@@ -82,7 +92,7 @@ func (p *pipeline) prepare(ctx context.Context, plan *plans.Plan) error {
 		return err
 	}
 	if len(p.changes) > 0 {
-		p.record.Previous = p.before.Revision
+		p.record.Previous = p.backup.before.Revision
 		return p.checkUndo(ctx, plan)
 	}
 	if s.State == wire.RolloutStuck { // this run continues it
@@ -111,17 +121,17 @@ func (r *Flags) checkConsumers(s *wire.RolloutStatus) error {
 
 // checkUndo returns an error unless the change and its undo each fit into one transaction, and the
 // store would still accept the old values. Its schemas may have changed since they were written.
-func (p *pipeline) checkUndo(ctx context.Context, plan *plans.Plan) error {
+func (p *preparation) checkUndo(ctx context.Context, plan *plans.Plan) error {
 	var puts []client.Op
 	forward := recordSize + p.stagesSize()
 	back := forward
 	for _, c := range p.changes {
 		key := p.prefix + c.Key
-		old, existed := p.before.Keys[key]
+		old, existed := p.backup.before.Keys[key]
 		forward += len(key) + len(c.Want.ContentType) + len(c.Want.Data)
 		back += len(key) + len(old.ContentType) + len(old.Value)
 		if existed {
-			puts = append(puts, p.restoreOp(c.Key, client.Condition{}))
+			puts = append(puts, p.backup.restoreOp(c.Key, client.Condition{}))
 		}
 	}
 	advice := cmp.Or(term.Mark(p.HasTarget(), "Pass --rollout=false"), "Leave out --rollout") + ", or split the change. Nothing was changed"
@@ -141,13 +151,13 @@ func (p *pipeline) checkUndo(ctx context.Context, plan *plans.Plan) error {
 
 // checkSpace returns an error unless quotas and the store have space for the change and its undo. It
 // leaves other refusals to the change itself.
-func (p *pipeline) checkSpace(ctx context.Context, plan *plans.Plan) error {
+func (p *preparation) checkSpace(ctx context.Context, plan *plans.Plan) error {
 	if p.dry { // this check needs a token, and the right to write the record
 		return nil
 	}
-	failed := *p
-	failed.record.Failure = strings.Repeat("x", maxFailure)
-	ops := append(plan.Ops(p.changes), failed.recordOp())
+	failed := p.record
+	failed.Failure = strings.Repeat("x", maxFailure)
+	ops := append(plan.Ops(p.changes), recordOp(p.prefix, &failed, client.Condition{}))
 	refusals, err := p.client.CheckUndo(ctx, p.prefix, ops, client.Fence(p.record.Token), client.Reason(p.record.Reason))
 	if err == nil && len(refusals) > 0 && plans.LacksSpace(&refusals[0]) {
 		err = fmt.Errorf("%s would have no space to undo this change: %s\nNothing was changed", p.nameOf("rollout"), refusals[0].Detail)
@@ -156,7 +166,7 @@ func (p *pipeline) checkSpace(ctx context.Context, plan *plans.Plan) error {
 }
 
 // prepareTrials adds --repeat-trial to the record. It returns an error if the cluster would ignore that.
-func (p *pipeline) prepareTrials(ctx context.Context) error {
+func (p *preparation) prepareTrials(ctx context.Context) error {
 	if !p.repeats {
 		return nil
 	}
@@ -177,7 +187,7 @@ func (p *pipeline) prepareTrials(ctx context.Context) error {
 
 // prepareStages gives the record its stages. It returns an error if they could not hold consumers back, or if
 // this rollout would release those of another one. The pipeline has its lock, so no other one can begin.
-func (p *pipeline) prepareStages(ctx context.Context, s *wire.RolloutStatus) error {
+func (p *preparation) prepareStages(ctx context.Context, s *wire.RolloutStatus) error {
 	continues := len(p.changes) == 0 && s.State == wire.RolloutStuck && s.Rollout.Stage != nil
 	switch {
 	case continues && (s.HeldBy == "" || len(p.stages) > 0):
@@ -229,6 +239,42 @@ func (p *pipeline) prepareStages(ctx context.Context, s *wire.RolloutStatus) err
 	}
 	p.record.Stages = &rollouts.Stages{Stage: wire.Stage{Sizes: p.stages, Number: 1}, Deleted: deleted}
 	return nil
+}
+
+// continueStages takes over the stages of a pipeline that has died. The same consumers stay admitted.
+func (p *preparation) continueStages(ctx context.Context) error {
+	stored, err := p.client.Get(ctx, rollouts.RecordKey(p.prefix))
+	if err != nil {
+		return err
+	}
+	var dead rollouts.Record
+	if err := jsonerror.Unmarshal(stored.Value, &dead); err != nil {
+		return fmt.Errorf("read %s: %w", stored.Key, err)
+	}
+	if rollouts.IsUnderWay(dead.Phase) { // otherwise somebody has just ended it
+		p.record.Stages, p.record.Revision, p.record.Changes = dead.Stages, cmp.Or(dead.Revision, stored.Revision), dead.Changes
+		p.record.Passed = dead.Passed
+		if dead.Policy().HasSuccessors() { // they must stay admitted
+			p.record.SetPolicy(p.repeatingPolicy())
+		}
+	}
+	return nil
+}
+
+// stagesSize returns how many bytes the stages add to the record.
+func (p *preparation) stagesSize() int {
+	if p.record.Stages == nil {
+		return 0
+	}
+	return len((&rollouts.Record{Stages: p.record.Stages}).Encode())
+}
+
+// repeatingPolicy returns the policy of a rollout that repeats trials. Only a target allows orderly stops.
+func (r *Flags) repeatingPolicy() rollouts.Policy {
+	if r.HasTarget() {
+		return rollouts.SurvivorTrial
+	}
+	return rollouts.RepeatedTrial
 }
 
 // adviseAbort returns a line with the command that undoes the rollout which holds consumers back, if that is stuck.

@@ -1,6 +1,7 @@
-package rollout
+package steering
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -13,10 +14,11 @@ import (
 // process must outlast the bake. The stage has one timeout, so processes that keep stopping can't extend it.
 type stageClock struct {
 	timeout, bake time.Duration
+	now           time.Time // of the current decision
 
 	advancedAt       time.Time
 	healthy, waiting int64         // the best counts so far
-	canaries         int           // as in pipeline
+	canaries         int           // as in State
 	successorWait    time.Duration // added to the timeout after an end that was not orderly
 
 	bakeBegan time.Time // zero until then
@@ -29,18 +31,30 @@ type stageClock struct {
 	advised   bool                     // the user knows that successors stop too
 }
 
-func newStageClock(timeout, bake time.Duration) *stageClock {
+func newStageClock(timeout, bake time.Duration, now time.Time) *stageClock {
 	return &stageClock{
-		timeout: timeout, bake: bake, advancedAt: time.Now(), waiting: math.MaxInt64,
+		timeout: timeout, bake: bake, now: now, advancedAt: now, waiting: math.MaxInt64,
 		seenAt: map[uint64]time.Time{}, longest: map[string]time.Duration{}, outlasted: map[string]time.Time{},
 		successor: map[string]time.Time{},
 	}
 }
 
+// at returns a copy of the clock, which may be nil, for a later time.
+func (c *stageClock) at(now time.Time) *stageClock {
+	if c == nil {
+		return nil
+	}
+	next := *c
+	next.now = now
+	next.seenAt, next.longest = maps.Clone(c.seenAt), maps.Clone(c.longest)
+	next.outlasted, next.successor = maps.Clone(c.outlasted), maps.Clone(c.successor)
+	return &next
+}
+
 // beginBake does nothing for a nil clock.
 func (c *stageClock) beginBake() {
 	if c != nil {
-		c.bakeBegan = time.Now()
+		c.bakeBegan = c.now
 		clear(c.outlasted)
 		clear(c.successor)
 	}
@@ -49,12 +63,12 @@ func (c *stageClock) beginBake() {
 // noteProgress starts the timeout again if the stage has come further than ever, or must repeat a trial.
 func (c *stageClock) noteProgress(s *wire.RolloutStatus, canaries int) {
 	if s.Counts.Healthy > c.healthy || canaries != c.canaries {
-		c.healthy, c.canaries, c.advancedAt = s.Counts.Healthy, canaries, time.Now()
+		c.healthy, c.canaries, c.advancedAt = s.Counts.Healthy, canaries, c.now
 	}
 	if s.HeldBy == "" && s.Counts.Waiting < c.waiting { // after a scale-in, only this shows that the rest take their turns
-		c.waiting, c.advancedAt = s.Counts.Waiting, time.Now()
+		c.waiting, c.advancedAt = s.Counts.Waiting, c.now
 	}
-	if countUnfilled(s) > 0 && s.Stages.Trials.BakeFrom != 0 {
+	if Unfilled(s) > 0 && s.Stages.Trials.BakeFrom != 0 {
 		c.successorWait = rollouts.SuccessorWait
 	}
 }
@@ -64,11 +78,11 @@ func (c *stageClock) noteSurvivors(all []wire.Survivors) {
 	for _, s := range all {
 		for _, report := range s.Reports {
 			if c.seenAt[report].IsZero() {
-				c.seenAt[report] = time.Now()
+				c.seenAt[report] = c.now
 			}
-			c.longest[s.Service] = max(c.longest[s.Service], time.Since(c.seenAt[report]))
+			c.longest[s.Service] = max(c.longest[s.Service], c.now.Sub(c.seenAt[report]))
 		}
-		if began := c.bakingSince(s); len(s.Reports) > 0 && !c.bakeBegan.IsZero() && time.Since(began) >= c.bake {
+		if began := c.bakingSince(s); len(s.Reports) > 0 && !c.bakeBegan.IsZero() && c.now.Sub(began) >= c.bake {
 			c.outlasted[s.Service] = began
 		}
 	}
@@ -79,7 +93,7 @@ func (c *stageClock) bakingSince(s wire.Survivors) time.Time {
 	if began, ok := c.outlasted[s.Service]; ok {
 		return began
 	}
-	began := time.Now()
+	began := c.now
 	for _, report := range s.Reports {
 		if c.seenAt[report].Before(began) {
 			began = c.seenAt[report]
@@ -111,13 +125,13 @@ func (c *stageClock) isOutlasted() bool {
 func (c *stageClock) hasExpired() bool {
 	deadline := c.advancedAt.Add(c.timeout + c.successorWait)
 	if c.bakeBegan.IsZero() {
-		return time.Now().After(deadline)
+		return c.now.After(deadline)
 	}
 	deadline = deadline.Add(c.bake)
 	if end := c.bakeEnd(); c.hasCandidates() && end.Add(-c.bake).Before(deadline) {
 		deadline = later(deadline, end.Add(c.timeout))
 	}
-	return time.Now().After(deadline)
+	return c.now.After(deadline)
 }
 
 // findStopped returns a service whose stops hold the stage up, or nil. The clock may be nil.
@@ -143,22 +157,8 @@ func (c *stageClock) noteSuccessor(s wire.Survivors) (hasStopped bool) {
 	return isKnown && c.bakingSince(s).After(first)
 }
 
-// survivorsOf returns nil unless the node has allowed orderly stops.
-func survivorsOf(s *wire.RolloutStatus) []wire.Survivors {
-	if s.Stages == nil || s.Stages.Trials == nil {
-		return nil
-	}
-	return s.Stages.Trials.Survivors
-}
-
-// newestSurvivor returns a number that rises if a process is replaced.
-func newestSurvivor(s *wire.RolloutStatus) (newest uint64) {
-	for _, service := range survivorsOf(s) {
-		for _, report := range service.Reports {
-			newest = max(newest, report)
-		}
-	}
-	return newest
+func (c *stageClock) describeStop(s *wire.Survivors) Stop {
+	return Stop{Name: s.Stopped, Longest: c.longest[s.Service]}
 }
 
 func later(a, b time.Time) time.Time {

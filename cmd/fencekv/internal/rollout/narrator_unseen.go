@@ -23,16 +23,16 @@ type unseenWarnings struct {
 //
 // It runs before the change and after it. A consumer that dies of the change is forgotten during a long bake,
 // and another one may start meanwhile.
-func (p *pipeline) warnOfUnseen(s *wire.RolloutStatus) {
+func (n *narrator) warnOfUnseen(s *wire.RolloutStatus) {
 	for _, c := range s.Unseen {
 		layer := c.Prefix
 		if c.Principal != "" {
 			c.Prefix = ""
 		}
-		if !p.mayChange(layer) || slices.Contains(p.unseen.consumers, c) {
+		if !n.mayChange(layer) || slices.Contains(n.unseen.consumers, c) {
 			continue
 		}
-		p.unseen.consumers = append(p.unseen.consumers, c)
+		n.unseen.consumers = append(n.unseen.consumers, c)
 		name := cmp.Or(c.Person.As(c.Principal), "at least one consumer")
 		lines := []string{
 			fmt.Sprintf("warning: %s follows %s without the right to report. This rollout can't see whether it works with the change",
@@ -42,16 +42,16 @@ func (p *pipeline) warnOfUnseen(s *wire.RolloutStatus) {
 		if c.Command != "" {
 			lines = append(lines, "  "+term.Printable(c.Command))
 		}
-		cli.NoteLines(p.app, lines)
+		cli.NoteLines(n.app, lines)
 	}
-	if s.MoreUnseen > 0 && !p.unseen.more {
-		p.unseen.more = true
-		cli.Notef(p.app, "warning: too many consumers of %s lack the right to report to name them all\n", term.Printable(p.prefix))
+	if s.MoreUnseen > 0 && !n.unseen.more {
+		n.unseen.more = true
+		cli.Notef(n.app, "warning: too many consumers of %s lack the right to report to name them all\n", term.Printable(n.prefix))
 	}
 }
 
 // mayChange reports whether the rollout changes a key of a layer. A run that continues a rollout doesn't know its keys.
-func (p *pipeline) mayChange(layer string) bool {
-	isInLayer := func(c tree.Change) bool { return strings.HasPrefix(p.prefix+c.Key, layer) }
-	return len(p.changes) == 0 || slices.ContainsFunc(p.changes, isInLayer)
+func (n *narrator) mayChange(layer string) bool {
+	isInLayer := func(c tree.Change) bool { return strings.HasPrefix(n.prefix+c.Key, layer) }
+	return len(n.changes) == 0 || slices.ContainsFunc(n.changes, isInLayer)
 }

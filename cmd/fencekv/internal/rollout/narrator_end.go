@@ -1,0 +1,119 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/steering"
+)
+
+// announceSuccess gets the last status, and the details from before the rollout was marked as done.
+func (n *narrator) announceSuccess(s *wire.RolloutStatus, details *wire.StageProgress) {
+	if n.bake == 0 {
+		cli.Notef(n.app, "warning: apply did not keep watching, so a later crash undoes nothing%s\n",
+			cmp.Or(n.adviseLine("To keep watching", "bake: 1m"), ". Next time, add --bake 1m"))
+	}
+	if s.Counts.Gone > 0 {
+		how := cmp.Or(term.Mark(n.state.Record.Policy().HasSuccessors(), "during the rollout"), "without trying the change")
+		cli.Notef(n.app, "fencekv: %s stopped reporting %s%s\n", term.CountOf(int(s.Counts.Gone), "consumer"), how, namesOf(s, wire.ConsumerGone))
+	}
+	if s.Counts.Dropped > 0 {
+		cli.Notef(n.app, "fencekv: %s had stopped reporting, and may run with old values%s\n", term.CountOf(int(s.Counts.Dropped), "consumer"), namesOf(s, wire.ConsumerDropped))
+	}
+	if s.Counts.Unrelated > 0 {
+		cli.Notef(n.app, "warning: %s failed for other reasons, and could not test the change%s\nTo see why: %s\n",
+			term.CountOf(int(s.Counts.Unrelated), "consumer"), namesOf(s, wire.ConsumerRefused, wire.ConsumerLost), trees.StatusCommand(n.prefix))
+	}
+	n.warnOfUnseen(s)
+	n.noteStops(details.Audience)
+	if u := details.Untried; u != nil {
+		cli.Notef(n.app, "warning: no consumer has tried %s\n", listNames(u.Keys, int64(len(u.Keys))+u.More))
+	}
+	fmt.Fprintf(n.app.Stderr, "rolled out: %s\n", trees.DescribeCounts(s.Counts))
+}
+
+func (n *narrator) explainHold(ctx context.Context, t turn) {
+	n.announceFailure(t)
+	cli.Notef(n.app, "Nothing was undone, because the change may not be to blame. Its rollout is stuck.\n%s\n"+
+		"When the consumers work again, run the same apply to continue.\n", n.adviseUnchanged(ctx))
+}
+
+func (n *narrator) explainLeave(ctx context.Context, t turn) {
+	n.announceFailure(t)
+	advice := n.adviseUnchanged(ctx)
+	if record := t.state.Record; t.step.Failure == steering.ShortLived && record.Stages != nil { // no status shows that failure
+		advice = trees.AdviseFailedStages(n.prefix, record.Revision)
+	}
+	cli.Notef(n.app, "This run changed no keys, so it has nothing to write back.\n%s\n", advice)
+}
+
+// adviseUnchanged returns the advice after a run that undoes nothing. It leaves a stuck rollout.
+func (n *narrator) adviseUnchanged(ctx context.Context) string {
+	s, err := trees.ReadRollout(context.WithoutCancel(ctx), n.client, n.prefix, 1)
+	if err != nil || s.Rollout == nil || s.Rollout.Token != n.state.Record.Token {
+		return "To see what to do: " + trees.StatusCommand(n.prefix)
+	}
+	for _, c := range s.Causes {
+		if c.Rollout != nil && c.Rollout.Prefix == n.prefix {
+			c.Rollout.Phase = wire.PhaseStuck
+		}
+	}
+	return trees.AdviseStuckStatus(context.WithoutCancel(ctx), n.client, &s)
+}
+
+// explainYield says who has ended the rollout, and returns how the command exits.
+func (n *narrator) explainYield(ended *wire.Rollout) error {
+	by := term.Printable(ended.EndedBy)
+	if ended.Phase == wire.PhaseDone {
+		fmt.Fprintf(n.app.Stderr, "rolled out: %s has accepted the change\n", by)
+		return nil
+	}
+	n.printFailure("the rollout was aborted by "+by, errors.New(ended.Failure))
+	if ended.Previous != 0 {
+		fmt.Fprintln(n.app.Stderr, "the old values are back in the store")
+	}
+	return cli.ExitStatus(wire.ExitRollout)
+}
+
+func (n *narrator) explainFailedUndo(err error) {
+	_, unknown := errors.AsType[*client.UnknownError](err)
+	advise := trees.AdviseStuck
+	if n.state.Record.Stages != nil {
+		advise = trees.AdviseFailedStages
+	}
+	switch code := client.CodeOf(err); {
+	case errors.Is(err, errEnded):
+	case !unknown && (code == wire.CodeStaleOwner || code == wire.CodeRevisionMismatch):
+		cli.Notef(n.app, "nothing was undone, because somebody else has taken over %s\n", term.Printable(n.prefix))
+		if n.state.Record.Stages != nil {
+			cli.Notef(n.app, "Consumers that were not admitted keep the previous values. See %s\n", trees.StatusCommand(n.prefix))
+		}
+	case unknown:
+		cli.Notef(n.app, "the old values may or may not be back. If not, the rollout is stuck.\n%s\n", advise(n.prefix, n.state.Record.Revision))
+	case plans.LacksSpace(err):
+		cli.Notef(n.app, "nothing was undone, so the rollout is stuck. Make space first, as the error below says.\n%s\n", advise(n.prefix, n.state.Record.Revision))
+	default:
+		cli.Notef(n.app, "nothing was undone, so the rollout is stuck.\n%s\n", advise(n.prefix, n.state.Record.Revision))
+	}
+}
+
+// announceOldValues says whether the consumers have gone back after an undo.
+func (n *narrator) announceOldValues(ctx context.Context, t turn) {
+	if t.step.Failure == steering.NoFailure {
+		fmt.Fprintf(n.app.Stderr, "rolled back: %s\n", trees.DescribeCounts(t.status.Counts))
+		return
+	}
+	failure := n.describeFailure(t)
+	if t.step.Failure == steering.Refused {
+		failure = fmt.Errorf("%w\n%s", failure, trees.AdviseRefusal(ctx, n.client, t.status))
+	}
+	n.printFailure("not all consumers are known to work with the old values", failure)
+}

@@ -1,0 +1,136 @@
+package rollout
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/steering"
+)
+
+var errUntested = errors.New("the change can't be tested, because consumers fail for other reasons")
+
+// announceFailure says why the rollout has failed, and what may help.
+func (n *narrator) announceFailure(t turn) {
+	n.printFailure("the rollout failed", n.describeFailure(t))
+	if advice := n.adviseEnds(t.step); advice != "" {
+		cli.Notef(n.app, "%s\n", advice)
+	}
+}
+
+func (n *narrator) describeFailure(t turn) error {
+	s := t.status
+	switch t.step.Failure {
+	case steering.LockLost:
+		return errLockLost
+	case steering.Refused, steering.Died:
+		return refusalOf(s)
+	case steering.StageFailed, steering.Deserted:
+		return errors.New(s.Stages.Failure)
+	case steering.Untested:
+		return untestedIn(s)
+	case steering.Stalled:
+		return n.describeTimeout(t)
+	case steering.Blocked:
+		return fmt.Errorf("%w\n%w", n.describeTimeout(t), errUntested)
+	case steering.ShortLived:
+		return fmt.Errorf("%s has stopped with the new values, and no process of its service has stayed up for the bake of %s within the rollout-timeout of %s",
+			t.step.Stop.Name, n.bake, n.timeout)
+	}
+	return t.err
+}
+
+func (n *narrator) describeTimeout(t turn) error {
+	seen := t.err
+	if s := t.status; s != nil {
+		seen = errors.New(describeProgress(s) + namesOf(s, wire.ConsumerTrying, wire.ConsumerWaiting))
+	}
+	return fmt.Errorf("no progress for %s (%s): %w", n.timeout, n.nameOf("rollout-timeout"), seen)
+}
+
+// adviseEnds returns advice for a failure that harmless ends of processes can cause too, or "".
+func (n *narrator) adviseEnds(step steering.Step) string {
+	const targets = "A target file allows orderly stops, such as those of cron tasks and migrations. See docs/configure/targets.md"
+	if step.Failure == steering.ShortLived {
+		return "Find out why it stopped: the new values may make a liveness probe fail" + n.adviseShorterBake(step.Stop.Longest)
+	}
+	isSilent := step.Failure == steering.Died || step.Failure == steering.Deserted
+	if isSilent && n.state.Record.Policy() == rollouts.SingleTrial {
+		const how = "To let a successor try the change first"
+		return "A deployment or a scale-in looks the same" + cmp.Or(n.adviseLine(how, "repeat-trial: true"), ". "+how+", add --repeat-trial\n"+targets)
+	}
+	s := n.latest
+	if s == nil || s.Stages == nil || s.Stages.Trials == nil {
+		return ""
+	}
+	isTimeout := step.Failure == steering.Stalled || step.Failure == steering.Blocked
+	lacksSuccessor := steering.Unfilled(s) > 0 && isTimeout
+	switch {
+	case s.Stages.Failure == "" && !lacksSuccessor, steering.HasReportedFailure(s):
+	case n.state.Record.Policy() == rollouts.SurvivorTrial && steering.Survivors(s) == nil:
+		return "The node that judged this runs fencekv 0.7.0, which counts even orderly stops against a change\n" +
+			"If these were cron tasks or a deployment, upgrade all nodes, or apply the change while none runs"
+	case s.Stages.Trials.OnlyStops:
+		return targets
+	}
+	return ""
+}
+
+// adviseShorterBake returns a further line with a bake that processes of this lifetime outlast, or "".
+func (n *narrator) adviseShorterBake(lifetime time.Duration) string {
+	bake := max(time.Second, (lifetime / 2).Truncate(time.Second))
+	if lifetime == 0 || bake >= n.bake {
+		return ""
+	}
+	return n.adviseLine("If you restart the processes that often on purpose", "bake: "+bake.String())
+}
+
+// printFailure prints an error that doesn't end the command. Consumers have written parts of it.
+func (n *narrator) printFailure(what string, err error) {
+	lines := strings.Split(err.Error(), "\n")
+	for i, line := range lines {
+		lines[i] = term.Printable(line)
+	}
+	cli.Notef(n.app, "fencekv: %s: %s\n", what, strings.Join(lines, "\n"))
+}
+
+// refusalOf says which consumers don't work with the keys, and why, one on each line.
+func refusalOf(s *wire.RolloutStatus) error {
+	var lines []string
+	for _, c := range s.Consumers {
+		why := term.Mark(c.Reason != "", ": "+c.Reason)
+		switch {
+		case c.Unrelated && trees.CountBlamed(s.Counts) > 0:
+		case c.Crashes > 1:
+			lines = append(lines, fmt.Sprintf("%s has crashed %d times%s", c.Name, c.Crashes, why))
+		case c.Sick && (c.State == wire.ConsumerRefused || c.State == wire.ConsumerLost):
+			lines = append(lines, c.Name+" "+reasonOf(&c))
+		case c.State == wire.ConsumerRefused:
+			lines = append(lines, c.Name+" refused the values"+why)
+		case c.State == wire.ConsumerLost:
+			lines = append(lines, c.Name+" died with the new values"+why)
+		}
+	}
+	if more := trees.CountBlamed(s.Counts) - len(lines); more > 0 {
+		lines = append(lines, fmt.Sprintf("and %d more", more))
+	}
+	return errors.New(strings.Join(lines, "\n"))
+}
+
+// untestedIn returns errUntested, with a line for each consumer that fails its health check.
+func untestedIn(s *wire.RolloutStatus) error {
+	err := errUntested
+	for _, c := range s.Consumers {
+		if c.Sick {
+			err = fmt.Errorf("%w\n%s %s", err, c.Name, reasonOf(&c))
+		}
+	}
+	return err
+}

@@ -1,0 +1,128 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/history"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
+)
+
+var (
+	errEnded    = errors.New("somebody else has ended the rollout")
+	errLockLost = errors.New("this pipeline has lost its lock")
+)
+
+// maxFailure limits the text of a failure in a record, in characters.
+const maxFailure = 1000
+
+// recorder writes the record of a rollout, and its undo. It makes all writes with one token, so the store refuses
+// them once somebody else has the lock.
+type recorder struct {
+	client *cli.Caller
+	prefix string
+	token  uint64
+
+	recorded bool          // the store has had the record
+	ended    *wire.Rollout // nil unless somebody else has aborted or accepted it
+}
+
+func recordOp(prefix string, record *rollouts.Record, c client.Condition) client.Op {
+	return client.PutOp(rollouts.RecordKey(prefix), record.Encode(), c).WithContentType(wire.TypeJSON)
+}
+
+// writeRecord stores only the record. That is outside the prefix, so a check makes it depend on the token.
+func (r *recorder) writeRecord(ctx context.Context, record *rollouts.Record) (uint64, error) {
+	return r.write(ctx, record, []client.Op{client.CheckOp(r.prefix+"@rollout", client.Absent())})
+}
+
+// writeBack writes the undo, unless any key of the tree has changed since the rollout began. The token
+// doesn't show that, because a hotfix of another key locks only that key. If the store can't check the
+// whole tree, for its size or the cluster's level, the conditions of ops have to do.
+func (r *recorder) writeBack(ctx context.Context, record *rollouts.Record, b *backup) error {
+	ops := b.undoOps(record.Revision)
+	reason := client.Reason(history.RollbackReason(record.Previous, rollouts.UndoReason))
+	_, err := r.write(ctx, record, ops, reason, b.guard.Since(record.Revision))
+	if _, unknown := errors.AsType[*client.UnknownError](err); unknown {
+		return err
+	}
+	if refusal, ok := errors.AsType[*client.Problem](err); ok && (refusal.Limit == fsm.LimitUnchangedKeys || refusal.Code == wire.CodeClusterConflict) {
+		_, err = r.write(ctx, record, ops, reason)
+	}
+	return err
+}
+
+// write stores the record together with ops, and returns the revision. It continues after ctx has
+// ended, because only the store knows whether the token is still valid.
+func (r *recorder) write(ctx context.Context, record *rollouts.Record, ops []client.Op, options ...client.WriteOption) (uint64, error) {
+	ctx, options = context.WithoutCancel(ctx), append(options, client.Fence(r.token))
+	for {
+		unended, err := r.ifUnended(ctx)
+		if err != nil {
+			return 0, err
+		}
+		done, err := r.client.Txn(ctx, r.prefix, append(slices.Clip(ops), recordOp(r.prefix, record, unended)), options...)
+		if err == nil {
+			return done.Revision, nil
+		}
+		if _, unknown := errors.AsType[*client.UnknownError](err); !unknown && r.noticeEnd(ctx) {
+			return 0, errEnded
+		}
+		if !isRecordMismatch(err, r.prefix) { // otherwise an earlier write of this pipeline has arrived late
+			return 0, err
+		}
+	}
+}
+
+// ifUnended returns the condition under which the pipeline may write its record. Somebody who aborts or
+// accepts the rollout uses the same token, so only this keeps the pipeline from overruling them.
+func (r *recorder) ifUnended(ctx context.Context) (client.Condition, error) {
+	if !r.recorded {
+		return client.Condition{}, nil
+	}
+	s, err := trees.ReadRollout(ctx, r.client, r.prefix, 1)
+	switch {
+	case err != nil:
+		return client.Condition{}, err
+	case r.isEnded(&s):
+		return client.Condition{}, errEnded
+	case s.Rollout == nil || s.Rollout.Recorded == 0: // a node before 0.4.0 doesn't say
+		return client.Condition{}, nil
+	}
+	return client.AtRevision(s.Rollout.Recorded), nil
+}
+
+// isEnded reports whether s shows that somebody else has ended the rollout, and notes that.
+func (r *recorder) isEnded(s *wire.RolloutStatus) bool {
+	if stored := s.Rollout; stored != nil && stored.Token == r.token && stored.EndedBy != "" {
+		r.ended = stored
+	}
+	return r.ended != nil
+}
+
+// noticeEnd is like isEnded, and asks the store. A pipeline may notice the loss of its lock first.
+func (r *recorder) noticeEnd(ctx context.Context) bool {
+	if r.ended != nil {
+		return true
+	}
+	s, err := trees.ReadRollout(context.WithoutCancel(ctx), r.client, r.prefix, 1)
+	return err == nil && r.isEnded(&s)
+}
+
+func isRecordMismatch(err error, prefix string) bool {
+	refusal, ok := errors.AsType[*client.Problem](err)
+	return ok && refusal.Code == wire.CodeRevisionMismatch && refusal.Key == rollouts.RecordKey(prefix)
+}
+
+// isOutage reports whether a write has failed without a refusal.
+func isOutage(err error) bool {
+	_, unknown := errors.AsType[*client.UnknownError](err)
+	_, unavailable := errors.AsType[*client.UnavailableError](err)
+	return unknown || unavailable
+}

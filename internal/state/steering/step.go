@@ -1,0 +1,84 @@
+package steering
+
+import "time"
+
+// Step is what the pipeline must do now.
+type Step struct {
+	Action  Action
+	Pause   time.Duration // between the action and the next status
+	Notes   []Note        // what people should know
+	Failure Failure       // why the rollout ends without success
+	Stop    Stop          // only for ShortLived
+}
+
+// Action names a step.
+type Action int
+
+// The actions. Those from Undo on end the rollout. Only Undo is followed by further steps.
+const (
+	Watch Action = iota // do nothing; the consumers are where they should be
+	Wait                // do nothing; they are not there yet
+	Admit               // store the record, which opens a stage or admits consumers. A refusal interrupts the run
+	Save                // store the record, which has new passed services. A failure does no harm
+	Bake                // store the record, whose phase is only shown. A failure does no harm
+	Check               // run the check. A failure interrupts the run
+
+	Undo    // store the record together with the old values
+	Finish  // store the record of a success
+	Hold    // leave the rollout stuck, because an undo may not help
+	Leave   // leave the rollout stuck, because the run has nothing to write back
+	Yield   // somebody else has aborted or accepted the rollout
+	EndUndo // the consumers work with the old values, unless the step has a failure
+)
+
+// Awaits reports whether the pipeline waits for consumers, or for the cluster.
+func (s Step) Awaits() bool { return s.Action == Wait || s.Action == Admit || s.Action == Save }
+
+// IsEnd reports whether the step ends the rollout, or its undo.
+func (s Step) IsEnd() bool { return s.Action >= Undo }
+
+// Failure says why a rollout can't continue. The status has the details.
+type Failure int
+
+// The failures.
+const (
+	NoFailure   Failure = iota
+	Interrupted         // see Facts
+	Ended               // somebody else has aborted or accepted the rollout
+	LockLost            // the store no longer takes the pipeline for alive
+	Refused             // a consumer has reported a failure
+	Died                // one has ended without that
+	StageFailed         // see wire.StageProgress.Failure
+	Deserted            // the same, and consumers of the stage have ended
+	Untested            // those who could try the change fail for other reasons
+	Stalled             // the timeout has passed
+	Blocked             // the same, and only consumers that fail for other reasons are in the way
+	ShortLived          // the same, because no process of a service has outlasted the bake
+)
+
+// Note is an event that changes no decision.
+type Note struct {
+	Kind NoteKind
+	Stop Stop // only for Stopped and KeepsStopping
+}
+
+// NoteKind names an event.
+type NoteKind int
+
+// The events.
+const (
+	StageBegun     NoteKind = iota // the record has its number
+	NoCanary                       // the stage leaves a service out. Each further status repeats this
+	NobodyHeldBack                 // the first stage admits all consumers
+	Healthy                        // the consumers of the stage work, and the settings have no bake
+	BakeSkipped                    // the stage has added no consumer
+	TrialRepeated                  // the first consumer has ended without reporting a failure
+	Stopped                        // the stage waits for another process of a service
+	KeepsStopping                  // that one has stopped too
+)
+
+// Stop is about a service whose processes stop before the bake is over.
+type Stop struct {
+	Name    string        // of the first consumer that has stopped
+	Longest time.Duration // for which one process was seen with the change
+}
