@@ -37,6 +37,52 @@ func useTargets(d *desk) {
 	d.fencekv("diff", "prod.target.yaml", "--exit-code")
 }
 
+// writeHotfixes leaves a target of version 2 with two hotfixes, and a saved plan that may replace one of them.
+func writeHotfixes(d *desk) {
+	d.start()
+	d.write("prod.target.yaml", "fencekvTarget: 2\nprefix: prod/\nsource: prod.yaml\nrollout: false\n")
+	d.write("prod.yaml", "rps: 100\nworkers: 8\n")
+	d.fencekv("apply", "prod.target.yaml", "--rollout=false")
+	d.fencekv("put", "prod/rps", "10")
+	d.fencekv("put", "prod/workers", "2")
+	d.write("prod.yaml", "rps: 100\nworkers: 2\n")
+	d.fencekv("diff", "prod.target.yaml", "--replace-hotfix", "rps", "--out", "prod.plan")
+}
+
+func useHotfixes(d *desk) {
+	d.start()
+	d.refused("--replace-hotfix", d.binary, "apply", "prod.target.yaml")
+	d.fencekv("apply", "prod.plan")
+	d.write("prod.yaml", "rps: 100\nworkers: 8\n")
+	d.refused("--replace-hotfix", d.binary, "apply", "prod.target.yaml")
+	d.same("the tree", d.fencekv("export", "prod/", "--typed"), "rps: 100\nworkers: 2\n")
+}
+
+// writeUntested leaves a rollout that has stopped because all its consumers were sick before it.
+func writeUntested(d *desk) {
+	d.start()
+	d.write("prod.target.yaml", "fencekvTarget: 2\nprefix: prod/\nsource: prod.yaml\nstages: [1]\nbake: 1s\n")
+	d.write("prod.yaml", "release: 1")
+	d.fencekv("apply", "prod.target.yaml", "--rollout=false")
+	d.write("release.tmpl", `{{key "release"}}`)
+	for _, name := range []string{"a", "b"} {
+		defer d.background(name, "render", "--watch", "--name", name, "--prefix", "prod/",
+			"--health", "false", "--healthy-within", "2s", "release.tmpl:"+name).Kill()
+	}
+	harness.Await(d.t, "two sick consumers", func() bool { return d.rolloutStatus().Counts.Refused == 2 })
+	d.write("prod.yaml", "release: 2")
+	d.refused("can't be tested", d.binary, "apply", "prod.target.yaml")
+	d.same("the release that is held back", d.fencekv(printRelease...), "1\n")
+}
+
+func useUntested(d *desk) {
+	d.start()
+	d.run("rm", "held.cache")
+	d.same("the release that is held back", d.fencekv(printRelease...), "1\n")
+	d.fencekv("rollout", "abort", "prod/")
+	d.same("the release after the abort", d.fencekv("get", "prod/release"), "1\n")
+}
+
 // writeStops leaves the rollout of a target whose canary and its successor have both stopped in good order.
 func writeStops(d *desk) {
 	d.start()

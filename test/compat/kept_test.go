@@ -53,6 +53,8 @@ var keptKinds = []keptKind{
 	{"dev", "0.7.0", writeDevDirectory, useDevDirectory},
 	{"targets", "0.8.0", writeTargets, useTargets},
 	{"stops", "0.8.0", writeStops, useStops},
+	{"hotfixes", "0.9.0", writeHotfixes, useHotfixes},
+	{"untested", "0.9.0", writeUntested, useUntested},
 }
 
 func (k keptKind) archive(r Release) string { return r.file("kept-" + k.name + ".tar.zst") }
