@@ -1,11 +1,16 @@
 package steering
 
-import "github.com/fencekv/fencekv/httpapi/wire"
+import (
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
 
 // fail returns the step that ends a rollout after a failure.
 func (d *decision) fail(failure Failure) Step {
 	action := d.chooseEnd(failure)
-	if action == Undo {
+	if action == Undo || action == Abort {
 		d.beginUndo()
 	}
 	return Step{Action: action, Failure: failure}
@@ -18,6 +23,8 @@ func (d *decision) chooseEnd(failure Failure) Action {
 		return EndUndo
 	case failure == Ended:
 		return Yield
+	case d.hasBrokenService(failure):
+		return Abort
 	case d.Resumes:
 		return Leave
 	case isUntested && !d.UndoesUntested:
@@ -25,6 +32,39 @@ func (d *decision) chooseEnd(failure Failure) Action {
 	}
 	return Undo
 }
+
+func (s *State) mayAbort() bool { return s.Resumes && s.TakesOver }
+
+// noteExposed is called before consumers are admitted. It notes the services in which one that is held back works.
+// Those are known to work with the old values, so an abort can't take a cure away from them.
+func (d *decision) noteExposed() {
+	if !d.mayAbort() {
+		return
+	}
+	if d.exposed == nil {
+		d.exposed = map[string]bool{}
+	}
+	for _, c := range d.Status.Consumers {
+		isHeldBack := c.State == wire.ConsumerWaiting && slices.Contains(c.Held, d.Record.Revision)
+		works := c.Running != 0 && !c.Unrelated && !c.Sick
+		if isHeldBack && works {
+			d.exposed[serviceOf(c)] = true
+		}
+	}
+}
+
+// hasBrokenService reports whether the change is to blame for a failure in a service to which this run has spread it.
+func (d *decision) hasBrokenService(failure Failure) bool {
+	if failure != Refused && failure != Died {
+		return false
+	}
+	return slices.ContainsFunc(d.Status.Consumers, func(c wire.Consumer) bool {
+		return fails(c) && !c.Unrelated && d.exposed[serviceOf(c)]
+	})
+}
+
+// serviceOf names the service of a consumer, as far as a status shows it.
+func serviceOf(c wire.Consumer) string { return strings.Join(c.Prefixes, wire.LayerSeparator) }
 
 func (d *decision) beginUndo() {
 	d.Activity, d.wait, d.clock = Undoing, wait{}, nil
@@ -36,8 +76,31 @@ func (d *decision) beginUndo() {
 }
 
 func (d *decision) afterUndoing() Step {
-	if d.Status.State == wire.RolloutRefused {
+	isExcused := d.isRevert && HasOnlySickMachines(d.Status)
+	if d.Status.State == wire.RolloutRefused && !isExcused {
 		return d.fail(Refused)
 	}
 	return Step{Action: EndUndo}
+}
+
+// HasOnlySickMachines reports whether nothing speaks against the stored keys, although consumers fail. Each of
+// those is only sick, another one of its service is healthy, and no change is blamed. s must list all consumers.
+func HasOnlySickMachines(s *wire.RolloutStatus) bool {
+	if slices.ContainsFunc(s.Causes, func(c wire.Cause) bool { return c.Found }) {
+		return false
+	}
+	works := map[string]bool{}
+	for _, c := range s.Consumers {
+		if c.State == wire.ConsumerHealthy {
+			works[serviceOf(c)] = true
+		}
+	}
+	return !slices.ContainsFunc(s.Consumers, func(c wire.Consumer) bool {
+		isExcused := c.Sick && works[serviceOf(c)]
+		return fails(c) && !isExcused
+	})
+}
+
+func fails(c wire.Consumer) bool {
+	return c.State == wire.ConsumerRefused || c.State == wire.ConsumerLost
 }

@@ -58,6 +58,7 @@ func TestScenarios(t *testing.T) {
 
 const (
 	token    = 7
+	revision = 3 // of the change
 	readTime = time.Millisecond
 )
 
@@ -104,7 +105,7 @@ func (r *run) follow(line string) {
 
 func (r *run) start(words []string) {
 	settings := Settings{Timeout: time.Minute, MinConsumers: 1}
-	record := rollouts.Record{Phase: wire.PhaseRolling, Token: token}
+	record := rollouts.Record{Phase: wire.PhaseRolling, Token: token, Revision: revision}
 	for _, word := range words {
 		switch name, value, _ := strings.Cut(word, "="); name {
 		case "stages":
@@ -115,6 +116,8 @@ func (r *run) start(words []string) {
 			settings.HasCheck = true
 		case "resumes":
 			settings.Resumes = true
+		case "take-over":
+			settings.TakesOver = true
 		case "undoes-untested":
 			settings.UndoesUntested = true
 		case "repeat-trial":
@@ -133,7 +136,7 @@ func (r *run) start(words []string) {
 
 // poll performs the current step, and asks for the next one. It also checks that Next is pure.
 func (r *run) poll(words []string, interrupted bool) {
-	if r.step.IsEnd() && r.step.Action != Undo {
+	if r.step.IsEnd() && r.state.Activity != Undoing {
 		r.t.Fatalf("the rollout has ended before the last line of:\n%s", &r.out)
 	}
 	facts := Facts{Interrupted: interrupted}
@@ -182,6 +185,10 @@ func (r *run) status(words []string) *wire.RolloutStatus {
 			n.Refused++
 			s.State = wire.RolloutRefused
 			s.Consumers = append(s.Consumers, consumerOf(value, wire.ConsumerRefused))
+		case "held", "held-sick": // a consumer of a service waits for its stage
+			c := consumerOf(value, wire.ConsumerWaiting)
+			c.Held, c.Running, c.Sick = []uint64{revision}, 1, name == "held-sick"
+			s.Consumers = append(s.Consumers, c)
 		case "blocked":
 			s.Blocked = true
 		case "untested":
@@ -218,7 +225,7 @@ func consumerOf(service, state string) wire.Consumer {
 var (
 	actionNames = map[Action]string{
 		Watch: "watch", Wait: "wait", Admit: "admit", Save: "save", Bake: "bake", Check: "check",
-		Undo: "undo", Finish: "finish", Hold: "hold", Leave: "leave", Yield: "yield", EndUndo: "end undo",
+		Undo: "undo", Abort: "abort", Finish: "finish", Hold: "hold", Leave: "leave", Yield: "yield", EndUndo: "end undo",
 	}
 	failureNames = map[Failure]string{
 		Interrupted: "interrupted", Ended: "ended", LockLost: "lock lost", Refused: "refused", Died: "died",

@@ -27,6 +27,7 @@ type Settings struct {
 
 	SkipsIdleBakes bool // a later stage that adds no consumer needs no bake
 	Resumes        bool // the run has written no keys, so it has nothing to write back
+	TakesOver      bool // if it resumes, it may abort the rollout
 	UndoesUntested bool // as releases before 0.6.0 did
 }
 
@@ -58,6 +59,9 @@ type State struct {
 	passed   *passedStage // the last one of this run; may be nil
 	unbaked  bool         // consumers were admitted since the last bake began
 	unsaved  bool         // the store may lack some of Record.Passed
+
+	exposed  map[string]bool // see noteExposed
+	isRevert bool            // see AfterRevert
 }
 
 // Facts are what has happened since the last step.
@@ -75,11 +79,17 @@ func Start(settings Settings, record rollouts.Record, now time.Time) (State, Ste
 	return d.conclude(d.beginStage())
 }
 
+// AfterRevert returns the state of a run whose only change was the abort of another rollout. The old values are then
+// what it wants, so single sick machines don't fail it.
+func AfterRevert(settings Settings) State {
+	return State{Settings: settings, Activity: Undoing, isRevert: true}
+}
+
 // Next returns the step that follows from a state and the facts, and the state after it.
 func Next(s State, f Facts) (State, Step) {
 	d := decision{State: s.copyAt(f.Now), Facts: f}
 	step := d.decide()
-	if step.Failure != NoFailure && step.Action != Undo { // a rollout that stops must admit nobody else
+	if step.Failure != NoFailure && d.Activity != Undoing { // a rollout that stops must admit nobody else
 		d.Record = s.Record
 	}
 	return d.conclude(step)
@@ -88,6 +98,17 @@ func Next(s State, f Facts) (State, Step) {
 // NeedsProgress reports whether each status must have wire.RolloutStatus.Stages, which the oldest nodes lack.
 func (s *State) NeedsProgress() bool {
 	return s.Record.Stages != nil || s.Record.Policy().HasSuccessors()
+}
+
+// NeedsAllConsumers reports whether the next status should list as many consumers as it can, and not only the worst.
+func (s *State) NeedsAllConsumers() bool {
+	switch s.Activity {
+	case Filling:
+		return s.mayAbort() && s.HoldsBack()
+	case Opening:
+		return s.mayAbort()
+	}
+	return s.isRevert
 }
 
 // HoldsBack reports whether the open stage is not the last one.
@@ -105,6 +126,7 @@ func (s State) copyAt(now time.Time) State {
 	if s.Record.Stages != nil {
 		s.Record.Stages = new(*s.Record.Stages)
 	}
+	s.exposed = maps.Clone(s.exposed)
 	s.clock = s.clock.at(now)
 	return s
 }
@@ -130,6 +152,7 @@ func (d *decision) decide() Step {
 	}
 	switch max(found, d.assessSurvivors()) {
 	case mustAdmit:
+		d.noteExposed()
 		return d.keepWaiting(Admit)
 	case mustSave:
 		return d.keepWaiting(Save)

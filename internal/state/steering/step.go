@@ -14,7 +14,7 @@ type Step struct {
 // Action names a step.
 type Action int
 
-// The actions. Those from Undo on end the rollout. Only Undo is followed by further steps.
+// The actions. Those from Undo on end the rollout. Only Undo and Abort are followed by further steps.
 const (
 	Watch Action = iota // do nothing; the consumers are where they should be
 	Wait                // do nothing; they are not there yet
@@ -24,6 +24,7 @@ const (
 	Check               // run the check. A failure interrupts the run
 
 	Undo    // store the record together with the old values
+	Abort   // release the lock, and let a node write the old values back
 	Finish  // store the record of a success
 	Hold    // leave the rollout stuck, because an undo may not help
 	Leave   // leave the rollout stuck, because the run has nothing to write back

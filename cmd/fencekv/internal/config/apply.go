@@ -29,7 +29,8 @@ The command diff shows the changes without making them.
 TARGET is a YAML file that names the files and their prefix. By default, apply
 then deletes the keys that the files lack, tries the change on one instance of
 each service for a minute, and undoes it if that fails. A target of version 2
-refuses to revert a hotfix. See docs/configure/targets.md.
+refuses to revert a hotfix. See docs/configure/targets.md. In CI, add
+--take-over, so that a stuck rollout doesn't refuse the next change.
 
 With FILE and PREFIX/ instead, apply deletes keys only with --prune, and undoes
 a change that breaks a service only with --rollout.
@@ -85,7 +86,7 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 		return err
 	}
 	c, err := a.Caller()
-	if err := cmp.Or(err, a.CheckLock(in.prefix())); err != nil {
+	if err := cmp.Or(err, a.CheckLock(in.prefix()), r.CompleteTakeOver(a, f)); err != nil {
 		return err
 	}
 	// Read the file and compare before taking the lock. The lock makes others wait, and from then
@@ -129,7 +130,7 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 	}
 	counted, hide := trees.ShowKeysRead(cmd.Context(), a, "applying the changes to "+prefix)
 	defer hide()
-	return cli.AsRefusal(a.WithToken(counted, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error {
+	return cli.AsRefusal(rollout.WithToken(counted, a, c, prefix, f, func(ctx context.Context, token uint64) error {
 		// The previous holder of the lock may have changed keys, so plan again. But a plan that the
 		// user has agreed to stays as it is. It fails if one of its keys has changed.
 		reviewed := p

@@ -27,7 +27,7 @@ import (
 const exitDifferent = cli.ExitStatus(8)
 
 // planFlags are the flags of diff that only mean something for a plan.
-var planFlags = append([]string{"out", "mode", plans.ReplaceHotfixFlag}, plans.MakingFlags...)
+var planFlags = append([]string{"out", "mode", plans.ReplaceHotfixFlag, rollout.TakeOverFlag}, plans.MakingFlags...)
 
 // diffFlags are the flags of diff.
 type diffFlags struct {
@@ -119,7 +119,7 @@ func diff(a *cli.App, cmd *cobra.Command, args []string, f *diffFlags) ([]tree.C
 	case cmd.Flags().Changed("leased"):
 		return nil, errors.New("--leased is for trees in the store\nGive PREFIX/@REVISION or two prefixes, or leave it out")
 	case version != "" && !isCopy && (len(args) == 1 || !strings.HasSuffix(args[1], "/")):
-		if err := cli.RefuseFlags(cmd, "versions of a key", "out", "mode", "override", "expand-overrides", "exclude", plans.ReplaceHotfixFlag); err != nil {
+		if err := cli.RefuseFlags(cmd, "versions of a key", "out", "mode", "override", "expand-overrides", "exclude", plans.ReplaceHotfixFlag, rollout.TakeOverFlag); err != nil {
 			return nil, err
 		}
 		return diffVersions(cmd.Context(), a, c.Client, args, f.Revisions)

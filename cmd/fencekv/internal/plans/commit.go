@@ -42,7 +42,7 @@ func (p *Plan) Commit(ctx context.Context, a *cli.App, c *client.Client, token u
 		}
 		options := []client.WriteOption{client.Fence(token), client.Reason(f.Reason), partOf}
 		if p.saved != nil {
-			options = append(options, p.saved.options(progress{p.done.changes + applied, cmp.Or(revision, p.done.revision)}, token)...)
+			options = append(options, p.saved.options(progress{changes: p.done.changes + applied, revision: cmp.Or(revision, p.done.revision)}, token)...)
 		}
 		done, err := c.Txn(calls, p.Have.Prefix, ops, options...)
 		if outdated := p.findOutdated(ctx, err); outdated != nil {

@@ -71,8 +71,11 @@ func (s *Saved) plan(ctx context.Context, c *client.Client) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	if done.changes > 0 && done.revision > have.Revision { // a part has arrived in between
+	if done.hasBegun() && done.revision > have.Revision { // a part has arrived in between
 		return s.plan(ctx, c)
+	}
+	if done.hasAborted && done.changes == 0 {
+		return s.planAfterAbort(ctx, c, have)
 	}
 	p := &Plan{Have: have, Want: s.want(), client: c, saved: s, done: done}
 	for _, saved := range s.file.Changes {
@@ -89,9 +92,12 @@ func (s *Saved) plan(ctx context.Context, c *client.Client) (*Plan, error) {
 
 // progress says how much of a saved plan was applied.
 type progress struct {
-	changes  int    // how many
-	revision uint64 // of the last of them, or else of the plan
+	changes    int    // how many
+	revision   uint64 // of the last of them, or else of the plan
+	hasAborted bool   // it has taken over a stuck rollout, see Plan.AbortID
 }
+
+func (p progress) hasBegun() bool { return p.changes > 0 || p.hasAborted }
 
 // readProgress returns an *OutdatedError unless the tree has only changes of this plan.
 func (s *Saved) readProgress(ctx context.Context, c *client.Client, have *trees.Tree) (done progress, err error) {
@@ -106,11 +112,19 @@ func (s *Saved) readProgress(ctx context.Context, c *client.Client, have *trees.
 	done.revision = s.file.Revision
 	var others []wire.TreeChange
 	for _, change := range since.Changes {
-		if strings.HasPrefix(change.RequestID, s.id()) {
-			done = progress{min(done.changes+trees.CountKeys(change), len(s.file.Changes)), max(done.revision, change.Revision)}
-		} else {
+		switch {
+		case strings.HasPrefix(change.RequestID, s.id()):
+			done.changes = min(done.changes+trees.CountKeys(change), len(s.file.Changes))
+		case strings.HasPrefix(change.RequestID, s.abortID()):
+			done.hasAborted = true
+		default:
 			others = append(others, change)
+			continue
 		}
+		done.revision = max(done.revision, change.Revision)
+	}
+	if done.hasAborted && done.changes > 0 { // one transaction has made all that the abort had left to do
+		done.changes = len(s.file.Changes)
 	}
 	// A part of the plan is only applied to an unchanged tree, so it needs no history before it.
 	if others == nil && (since.Complete || done.changes > 0) {

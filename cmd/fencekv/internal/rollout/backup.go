@@ -32,6 +32,15 @@ func readBackup(ctx context.Context, s *setup, plan *plans.Plan) (b *backup, err
 	return b, err
 }
 
+// backupOf returns the values that a plan has read. They are good for checks and masks, but not for an undo.
+func backupOf(s *setup, plan *plans.Plan) *backup {
+	before := &client.Tree{Keys: map[string]client.TreeKey{}, Revision: plan.Have.Revision}
+	for name, v := range plan.Have.Values {
+		before.Keys[s.prefix+name] = client.TreeKey{Value: v.Data, ContentType: v.ContentType, Kind: plan.Have.Kinds[name]}
+	}
+	return &backup{setup: s, before: before, kinds: plan.Want.Kinds}
+}
+
 // undoOps returns what takes the change of a revision back. It fails if one of its keys has changed again.
 func (b *backup) undoOps(revision uint64) (ops []client.Op) {
 	for _, c := range b.changes {

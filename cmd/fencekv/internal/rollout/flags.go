@@ -24,7 +24,13 @@ old values back with the same token and exits with 9. It also exits with 9 after
 fencekv rollout abort. In two cases it exits with 9 and undoes nothing: if this
 run has changed no keys, and if earlier failures keep consumers from testing the
 change. With FENCEKV_COMPAT=0.5, it undoes such an untested change.
-See docs/reference/rollouts.md for --stages and --repeat-trial.`
+See docs/reference/rollouts.md for --stages and --repeat-trial.
+
+A stuck rollout that holds consumers back refuses a new change. With
+--take-over, apply aborts that rollout, and rolls out the whole tree of its
+plan. With the same change, it resumes the rollout, and aborts it if a healthy
+consumer then fails. It never takes over a running rollout. Without --wait, it
+waits 20s for the lock.`
 
 // Flags are the flags of apply --rollout.
 type Flags struct {
@@ -36,6 +42,7 @@ type Flags struct {
 	timeout   time.Duration
 	consumers int  // at least
 	insists   bool // --min-consumers was given
+	takesOver bool
 
 	flags  *pflag.FlagSet
 	target string // as advice calls it; empty if there are only flags
@@ -48,7 +55,7 @@ func (r *Flags) DefineCheck(cmd *cobra.Command) {
 	cli.Protects(flags, "check", "no command checks the rollout")
 }
 
-// Define adds the StrategyFlags to cmd.
+// Define adds the StrategyFlags and TakeOverFlag to cmd.
 func (r *Flags) Define(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	r.flags = flags
@@ -58,6 +65,7 @@ func (r *Flags) Define(cmd *cobra.Command) {
 	flags.DurationVar(&r.bake, "bake", 0, "with --rollout, keep watching for this time after all are healthy")
 	flags.DurationVar(&r.timeout, "rollout-timeout", 10*time.Minute, "undo the change if no further consumer becomes healthy for this time")
 	flags.IntVar(&r.consumers, "min-consumers", 1, "with --rollout, the `number` of consumers that must report")
+	flags.BoolVar(&r.takesOver, TakeOverFlag, false, "abort a stuck rollout of the prefix if the change is new, or if resuming it breaks a healthy consumer")
 }
 
 // Complete checks the flags after they are parsed, and after Adopt.
@@ -70,6 +78,8 @@ func (r *Flags) Complete(cmd *cobra.Command) error {
 		return errors.New("--stages does not work without --rollout\nAdd --rollout")
 	case !r.On && r.flags.Changed("repeat-trial"):
 		return errors.New("--repeat-trial does not work without --rollout\nAdd --rollout")
+	case !r.On && !r.HasTarget() && r.takesOver: // a job may pass it to all its targets
+		return errors.New("--take-over does not work without --rollout\nAdd --rollout")
 	case !r.On:
 		return cli.RefuseFlags(cmd, "an apply without --rollout", "bake", "check", "rollout-timeout", "min-consumers")
 	case r.check != "":

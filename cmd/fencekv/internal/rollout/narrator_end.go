@@ -40,10 +40,21 @@ func (n *narrator) announceSuccess(s *wire.RolloutStatus, details *wire.StagePro
 	fmt.Fprintf(n.app.Stderr, "rolled out: %s\n", trees.DescribeCounts(s.Counts))
 }
 
+// warnOfSickMachines is for a run that succeeds without a rollout, see steering.HasOnlySickMachines.
+func warnOfSickMachines(a *cli.App, s *wire.RolloutStatus) {
+	if sick := int(s.Counts.Refused + s.Counts.Lost); sick > 0 {
+		cli.Notef(a, "warning: the health check fails in %s%s, but passes in others with the same keys\nTo see why: %s\n",
+			term.CountOf(sick, "consumer"), namesOf(s, wire.ConsumerRefused, wire.ConsumerLost), trees.StatusCommand(s.Prefix))
+	}
+}
+
 func (n *narrator) explainHold(ctx context.Context, t turn) {
 	n.announceFailure(t)
 	cli.Notef(n.app, "Nothing was undone, because the change may not be to blame. Its rollout is stuck.\n%s\n"+
 		"When the consumers work again, run the same apply to continue.\n", n.adviseUnchanged(ctx))
+	if t.state.HoldsBack() && !n.takesOver {
+		cli.Notef(n.app, "Add --take-over, so that apply can still undo the change, or replace it with a new one.\n")
+	}
 }
 
 func (n *narrator) explainLeave(ctx context.Context, t turn) {

@@ -31,11 +31,18 @@ func (r *Flags) Verify(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.
 		return nil
 	}
 	prefix := p.Have.Prefix
-	s, err := trees.ReadRollout(ctx, c, prefix, namedConsumers)
-	switch {
-	case err != nil:
+	limit := namedConsumers
+	if r.takesOver {
+		limit = wire.MaxPage
+	}
+	s, err := trees.ReadRollout(ctx, c, prefix, limit)
+	if err != nil {
 		return err
-	case s.State == wire.RolloutRefused:
+	}
+	isExcused := r.takesOver && steering.HasOnlySickMachines(&s) // they would not hold up a change either
+	keepWorst(&s)
+	switch {
+	case s.State == wire.RolloutRefused && !isExcused:
 		return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("%w\n%s", refusalOf(&s), trees.AdviseRefusal(ctx, c, &s)))
 	case s.State == wire.RolloutStuck || s.State == wire.RolloutRolling || trees.IsUnderWay(s.Rollout):
 		if asks {
@@ -43,8 +50,10 @@ func (r *Flags) Verify(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.
 				return err
 			}
 		}
-		return a.WithToken(ctx, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error { return r.resume(ctx, a, c, p, token, f) })
-	case !r.insists: // there is nothing to roll out, so nobody has to try it
+		return WithToken(ctx, a, c, prefix, f, func(ctx context.Context, token uint64) error { return r.resume(ctx, a, c, p, token, f) })
+	}
+	warnOfSickMachines(a, &s)
+	if !r.insists { // there is nothing to roll out, so nobody has to try it
 		return nil
 	}
 	return r.checkConsumers(&s)
@@ -96,6 +105,12 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 	if err := ready.prepare(ctx, plan); err != nil {
 		return err
 	}
+	if stuck := ready.stuck; stuck != nil {
+		if err := plan.CheckCurrent(ctx, ""); err != nil { // a plan that the user has agreed to may be old
+			return err
+		}
+		return &abortDue{func(ctx context.Context) error { return ready.takeOver(ctx, stuck, plan, f) }}
+	}
 	p := &pipeline{setup: ready.setup, backup: ready.backup, narrator: ready.narrator, recorder: &recorder{client: c, prefix: ready.prefix, token: token}}
 	record := ready.record
 	alive, err := c.Lock(ctx, rollouts.PipelineLock(p.prefix, token), client.LockOptions{Holder: record.Holder})
@@ -103,6 +118,7 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 		return fmt.Errorf("%s takes a lock under %s%s: %w", p.nameOf("rollout"), wire.RolloutPrefix, p.prefix, err)
 	}
 	defer func() { _ = alive.Release(context.WithoutCancel(ctx)) }() // if this fails, the lease ends by itself
+	a.Host.OutliveReaders() // the health of the service decides how a rollout ends, not the reader of its log
 	if len(p.changes) == 0 {
 		var written uint64
 		written, err = p.recorder.writeRecord(ctx, &record)
@@ -122,7 +138,7 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 func (s *setup) settings() steering.Settings {
 	return steering.Settings{
 		Bake: s.bake, Timeout: s.timeout, MinConsumers: int64(s.consumers), HasCheck: s.check != "",
-		SkipsIdleBakes: s.HasTarget(), Resumes: len(s.changes) == 0, UndoesUntested: compat.UntestedRollouts.On(),
+		SkipsIdleBakes: s.HasTarget(), Resumes: len(s.changes) == 0, TakesOver: s.takesOver, UndoesUntested: compat.UntestedRollouts.On(),
 	}
 }
 
@@ -152,6 +168,9 @@ func (p *pipeline) steer(ctx context.Context, t turn) turn {
 		}
 		facts.Now = time.Now()
 		state, step := steering.Next(t.state, facts)
+		if facts.Status != nil {
+			keepWorst(facts.Status)
+		}
 		if t = (turn{state, step, facts.Status, err}); step.IsEnd() {
 			p.narrator.tell(ctx, t)
 			return t
@@ -192,6 +211,10 @@ func (p *pipeline) end(ctx context.Context, t turn) error {
 	case p.recorder.noticeEnd(ctx): // that is the real reason for the failure
 	case action == steering.Undo:
 		exit = p.undo(ctx, t)
+	case action == steering.Abort:
+		p.narrator.announceFailure(t)
+		p.narrator.noteConsumers(ctx)
+		exit = &abortDue{func(ctx context.Context) error { return p.abortFailed(ctx, t) }}
 	case action == steering.Hold:
 		p.narrator.explainHold(ctx, t)
 	case action == steering.Leave:
@@ -226,12 +249,22 @@ func (p *pipeline) undo(ctx context.Context, t turn) error {
 		p.narrator.explainFailedUndo(err)
 		return err
 	}
+	return p.awaitOldValues(ctx, t)
+}
+
+// awaitOldValues follows an undo or an abort, and returns how the command exits.
+func (p *pipeline) awaitOldValues(ctx context.Context, t turn) error {
 	fmt.Fprintln(p.app.Stderr, "the old values are back in the store")
 	if ctx.Err() == nil {
 		p.narrator.announceOldValues(ctx, p.steer(ctx, turn{state: t.state}))
 		p.narrator.nameEnded(ctx)
 	}
 	return cli.ExitStatus(wire.ExitRollout)
+}
+
+// keepWorst leaves only the consumers that messages name.
+func keepWorst(s *wire.RolloutStatus) {
+	s.Consumers = s.Consumers[:min(len(s.Consumers), namedConsumers)]
 }
 
 func withStages(q url.Values) { q.Set("stages", "true") }
@@ -242,7 +275,11 @@ func (p *pipeline) readStatus(ctx context.Context, state *steering.State) (*wire
 	if state.NeedsProgress() {
 		options = append(options, withStages)
 	}
-	s, err := trees.ReadRollout(ctx, p.client, p.prefix, namedConsumers, options...)
+	limit := namedConsumers
+	if state.NeedsAllConsumers() {
+		limit = wire.MaxPage
+	}
+	s, err := trees.ReadRollout(ctx, p.client, p.prefix, limit, options...)
 	if err != nil {
 		return nil, err
 	}

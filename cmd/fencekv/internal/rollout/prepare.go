@@ -32,6 +32,7 @@ type preparation struct {
 
 	record rollouts.Record
 	backup *backup
+	stuck  *wire.RolloutStatus // nil unless its rollout must be aborted first
 }
 
 func (r *Flags) newPreparation(a *cli.App, c *cli.Caller, plan *plans.Plan) *preparation {
@@ -81,7 +82,12 @@ func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 	if err := p.refuseForNow(p.checkConsumers(&s)); err != nil {
 		return err
 	}
-	if p.backup, err = readBackup(ctx, p.setup, plan); err != nil {
+	if p.takesOver && len(p.changes) > 0 && isStuckInStages(&s) {
+		plan, err = p.prepareTakeOver(ctx, &s, plan)
+	} else {
+		p.backup, err = readBackup(ctx, p.setup, plan)
+	}
+	if err != nil || p.stuck != nil && len(p.changes) == 0 { // the abort will do all
 		return err
 	}
 	p.record.Keys = len(p.backup.before.Keys) + plan.Count(tree.Add) - plan.Count(tree.Delete)
@@ -99,6 +105,21 @@ func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 		p.record.Previous, p.record.Reason = s.Rollout.Previous, s.Rollout.Reason
 	}
 	return nil
+}
+
+// prepareTakeOver returns the plan that will be left after the abort of a stuck rollout. The other checks are about
+// that one, so that their refusals come before the abort.
+func (p *preparation) prepareTakeOver(ctx context.Context, s *wire.RolloutStatus, plan *plans.Plan) (*plans.Plan, error) {
+	rest, err := plan.PredictAbort(ctx, s.Rollout.Revision)
+	if err != nil {
+		return nil, err
+	}
+	p.stuck, p.changes, p.backup = s, rest.Changes, backupOf(p.setup, rest)
+	if p.dry {
+		cli.Notef(p.app, "note: apply would first abort the stuck rollout of revision %d, and then roll out %s\n",
+			s.Rollout.Revision, term.CountOf(len(rest.Changes), "change"))
+	}
+	return rest, nil
 }
 
 // checkConsumers returns an error if too few consumers report. Otherwise a missing right would make
@@ -190,11 +211,11 @@ func (p *preparation) prepareTrials(ctx context.Context) error {
 func (p *preparation) prepareStages(ctx context.Context, s *wire.RolloutStatus) error {
 	continues := len(p.changes) == 0 && s.State == wire.RolloutStuck && s.Rollout.Stage != nil
 	switch {
-	case continues && (s.HeldBy == "" || len(p.stages) > 0):
+	case continues && (s.HeldBy == "" || len(p.stages) > 0), continues && p.takesOver && isStuckInStages(s):
 		return p.continueStages(ctx)
-	case s.HeldBy != "":
+	case s.HeldBy != "" && p.stuck == nil:
 		err := fmt.Errorf("the rollout of %s has stages left, so some consumers don't have its change. Nothing was changed\n"+
-			"End it first. To see how: %s%s", s.HeldBy, trees.StatusCommand(s.HeldBy), adviseAbort(s))
+			"End it first. To see how: %s%s", s.HeldBy, trees.StatusCommand(s.HeldBy), adviseAbort(s)+p.adviseTakeOver(s))
 		if err := p.refuseForNow(err); err != nil {
 			return err
 		}
@@ -275,6 +296,17 @@ func (r *Flags) repeatingPolicy() rollouts.Policy {
 		return rollouts.SurvivorTrial
 	}
 	return rollouts.RepeatedTrial
+}
+
+// adviseTakeOver returns a line that names the flag, if that would get the run through.
+func (p *preparation) adviseTakeOver(s *wire.RolloutStatus) string {
+	switch {
+	case !isStuckInStages(s):
+		return ""
+	case len(p.changes) == 0:
+		return "\nTo continue its stages, add --take-over"
+	}
+	return "\nTo let this change replace it, add --take-over"
 }
 
 // adviseAbort returns a line with the command that undoes the rollout which holds consumers back, if that is stuck.

@@ -1,0 +1,123 @@
+package plans
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"strings"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/document"
+)
+
+// A plan promises a tree: the one that it has read, with its changes. If a stuck rollout is aborted in between, the
+// way to that tree also has those changes of the rollout that the plan keeps.
+
+// AbortID returns the request ID for the abort that makes way for the plan. token is that of the aborted rollout.
+func (p *Plan) AbortID(token uint64) string {
+	if p.saved == nil {
+		return client.NewRequestID()
+	}
+	return fmt.Sprintf("%s%d-%s", p.saved.abortID(), token, client.NewRequestID())
+}
+
+// abortID begins the request IDs of AbortID. By them, a later run knows that the abort has not outdated the plan.
+func (s *Saved) abortID() string { return "abort-" + s.id() }
+
+// CheckCurrent returns an *OutdatedError if the tree has changed since the plan read it, except by the request with
+// the given ID.
+func (p *Plan) CheckCurrent(ctx context.Context, exceptID string) error {
+	since, err := trees.ReadChanges(ctx, p.client, p.Have.Prefix, 0, client.AfterRevision(p.Have.Revision))
+	if err != nil {
+		return err
+	}
+	others := since.Changes[:0]
+	for _, change := range since.Changes {
+		if change.RequestID != exceptID {
+			others = append(others, change)
+		}
+	}
+	if len(others) == 0 {
+		return nil
+	}
+	return trees.Outdated(p.Have.Prefix, others, "The plan was not applied. Check these changes, and make it again.")
+}
+
+// PredictAbort returns what AfterAbort will return once the change of a revision is undone. It only serves to find
+// refusals early. If the store can't tell, it returns p.
+func (p *Plan) PredictAbort(ctx context.Context, revision uint64) (*Plan, error) {
+	undone, err := p.client.Diff(ctx, p.Have.Prefix, revision-1, revision, client.Values(), client.IncludeLeased(false))
+	if client.CodeOf(err) == wire.CodeCompacted { // the abort needs the past of fewer keys, and refuses by itself
+		return p, nil
+	}
+	if err != nil {
+		return nil, cli.AsRefusal(err)
+	}
+	have := *p.Have
+	have.Values, have.Kinds = maps.Clone(have.Values), maps.Clone(have.Kinds)
+	for _, k := range undone.Keys {
+		name := strings.TrimPrefix(k.Key, have.Prefix)
+		_, exists := have.Values[name]
+		if exists && have.Revisions[name] != revision || !exists && k.New != nil { // an abort leaves later changes alone
+			continue
+		}
+		delete(have.Values, name)
+		delete(have.Kinds, name)
+		if k.Old == nil {
+			continue
+		}
+		data, err := k.Old.Bytes()
+		if err != nil {
+			return nil, fmt.Errorf("read value of %s: %w", term.Printable(k.Key), err)
+		}
+		have.Add(name, tree.Value{Data: data, ContentType: k.Old.ContentType}, k.Old.Kind, false)
+	}
+	return p.startingFrom(&have), nil
+}
+
+// AfterAbort returns the plan that leads to the same tree as p, after the abort with the given request ID. Any
+// other change is an *OutdatedError, because nobody has checked what the plan would do to it.
+func (p *Plan) AfterAbort(ctx context.Context, abortID string) (*Plan, error) {
+	have, err := trees.Read(ctx, p.client, p.Have.Prefix)
+	if err != nil {
+		return nil, err
+	}
+	return p.startingFrom(have), p.CheckCurrent(ctx, abortID)
+}
+
+// startingFrom returns the plan that leads from another tree to the one that p promises.
+func (p *Plan) startingFrom(have *trees.Tree) *Plan {
+	values, kinds := maps.Clone(p.Have.Values), maps.Clone(p.Have.Kinds)
+	for _, c := range p.Changes {
+		values[c.Key], kinds[c.Key] = c.Want, p.Want.Kinds[c.Key]
+		if c.Kind == tree.Delete {
+			delete(values, c.Key)
+		}
+	}
+	next := *p
+	next.Have, next.Want.Kinds, next.mask = have, kinds, nil
+	next.done = progress{revision: have.Revision}
+	next.Changes = kindPair{have.Kinds, kinds}.compareBy(have.Values, values, func(stored, promised document.Kind) bool {
+		stored.Settled, promised.Settled = false, false
+		return promised.Type != document.Unknown && stored.String() != promised.String()
+	})
+	return &next
+}
+
+// planAfterAbort is for a saved plan whose earlier run has aborted a rollout, and then written nothing.
+func (s *Saved) planAfterAbort(ctx context.Context, c *client.Client, have *trees.Tree) (*Plan, error) {
+	reviewed, err := trees.ReadAt(ctx, c, s.file.Prefix, s.file.Revision)
+	if err != nil {
+		return nil, err
+	}
+	p := &Plan{Have: reviewed, Want: s.want(), client: c, saved: s}
+	for _, saved := range s.file.Changes {
+		p.Changes = append(p.Changes, tree.Change{Key: saved.Key, Kind: saved.Kind, Want: saved.Want.value()})
+	}
+	return p.startingFrom(have), nil
+}

@@ -1,0 +1,138 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/steering"
+)
+
+// With --take-over, apply aborts a rollout in two cases:
+//
+//  1. It has a new change, and a stuck rollout of its prefix holds consumers back. A record holds back only one
+//     change, so a new one on top would give the stuck values to everybody.
+//  2. It has resumed such a rollout, and has seen its change fail. See steering.Abort.
+//
+// It finds that out under the lock, and aborts after it has released the lock. The route then needs no admin right,
+// and plans don't take its writes for hotfixes.
+
+// TakeOverFlag is no setting of a target, because it says what a job may do to the rollouts of others.
+const TakeOverFlag = "take-over"
+
+// Reasons for the history of the keys. More callers may read that than the reasons of consumers.
+const (
+	takenOverReason = "a new change has taken it over"
+	failedReason    = "a consumer has failed with the change"
+)
+
+// abortWait is how long an abort waits for the lock. Another apply may hold that while it looks at the rollout.
+const abortWait = 5 * time.Second
+
+// abortDue ends the work under the lock, and says what must follow.
+type abortDue struct {
+	follow func(context.Context) error
+}
+
+func (*abortDue) Error() string { return "the rollout must be aborted" }
+
+// WithToken is cli.App.WithToken for work that calls Run. It finishes what a take-over can't do under the lock.
+func WithToken(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, f *plans.Flags, work func(context.Context, uint64) error) error {
+	err := a.WithToken(ctx, c, prefix, f.Wait, f.Reason, work)
+	if due, ok := errors.AsType[*abortDue](err); ok {
+		return due.follow(ctx)
+	}
+	return err
+}
+
+// CompleteTakeOver returns an error if the command could never take over. A job should learn that before an incident.
+func (r *Flags) CompleteTakeOver(a *cli.App, f *plans.Flags) error {
+	if !r.On || !r.takesOver {
+		return nil
+	}
+	if a.Flags.Token != 0 {
+		return errors.New("--take-over does not go with a fencing token, because an abort needs the lock of the prefix to be free\n" +
+			"Run apply outside fencekv lock, and without --fence-token")
+	}
+	if !r.flags.Changed("wait") { // the lock of a job that was just killed must expire first
+		f.Wait = acceptWait
+	}
+	return nil
+}
+
+// isStuckInStages reports whether the rollout of exactly this prefix is stuck, and holds consumers back.
+func isStuckInStages(s *wire.RolloutStatus) bool {
+	return s.State == wire.RolloutStuck && s.HeldBy == s.Prefix
+}
+
+// takeOver aborts a stuck rollout, and rolls out the tree that a plan promises. All checks of the plan have passed.
+func (s *setup) takeOver(ctx context.Context, stuck *wire.RolloutStatus, plan *plans.Plan, f *plans.Flags) error {
+	abortID := plan.AbortID(stuck.Rollout.Token)
+	if err := s.abort(ctx, stuck.Rollout.Token, takenOverReason, abortID); err != nil {
+		return err
+	}
+	if f.HasNotes(s.app) {
+		cli.Notef(s.app, "aborted the stuck rollout of revision %d. Its old values are back in the store\n", stuck.Rollout.Revision)
+	}
+	var isRevert bool
+	err := s.app.WithToken(ctx, s.client, s.prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error {
+		rest, err := plan.AfterAbort(ctx, abortID)
+		if err != nil {
+			return err
+		}
+		if isRevert = len(rest.Changes) == 0; isRevert {
+			return nil
+		}
+		once := *s.Flags
+		once.takesOver = false
+		return once.Run(ctx, s.app, s.client, rest, token, f)
+	})
+	if err != nil || !isRevert {
+		return err
+	}
+	return s.awaitRevert(ctx, plan)
+}
+
+// awaitRevert is for a plan that has only taken the stuck change back. There is nothing left to try or to undo.
+func (s *setup) awaitRevert(ctx context.Context, plan *plans.Plan) error {
+	fmt.Fprintln(s.app.Stderr, "the plan has the same values, so nothing else is written")
+	p := &pipeline{setup: s, backup: backupOf(s, plan), narrator: &narrator{setup: s}}
+	t := p.steer(ctx, turn{state: steering.AfterRevert(s.settings())})
+	p.narrator.announceOldValues(ctx, t)
+	if t.step.Failure != steering.NoFailure {
+		return cli.ExitStatus(wire.ExitRollout)
+	}
+	warnOfSickMachines(s.app, t.status)
+	return nil
+}
+
+// abortFailed undoes the change of a rollout that this run has resumed, and returns how the command exits.
+func (p *pipeline) abortFailed(ctx context.Context, t turn) error {
+	record := t.state.Record
+	if err := p.abort(context.WithoutCancel(ctx), record.Token, failedReason, client.NewRequestID()); err != nil {
+		p.narrator.explainFailedUndo(err)
+		return err
+	}
+	return p.awaitOldValues(ctx, t)
+}
+
+// abort ends the stuck rollout with a token, and writes its old values back.
+func (s *setup) abort(ctx context.Context, token uint64, reason, requestID string) error {
+	end := wire.EndRollout{Token: token, Holder: cli.DefaultHolder(s.app)}
+	for began := time.Now(); ; {
+		_, err := cli.Call(ctx, s.client, func(ctx context.Context) (*client.Committed, error) {
+			return s.client.AbortRollout(ctx, s.prefix, end, client.Reason(reason), client.RequestID(requestID))
+		})
+		if client.CodeOf(err) != wire.CodeLockHeld || time.Since(began) > abortWait {
+			return err
+		}
+		if err := pause(ctx, abortWait/10); err != nil {
+			return err
+		}
+	}
+}
