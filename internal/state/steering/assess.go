@@ -47,7 +47,7 @@ func (d *decision) assess() (finding, Failure) {
 // assessStage is for a stage with a size. It puts the consumers that the stage lacks into the record.
 func (d *decision) assessStage() (finding, Failure) {
 	n, st := d.Status.Stages, d.Record.Stages
-	if n.Untested {
+	if n.Untested { // nodes before 0.10.0 say it only here
 		return pending, Untested
 	}
 	if n.NoCanary > 0 && !slices.Contains(st.Sizes, wire.StageEach) {
@@ -115,6 +115,10 @@ func (d *decision) findFailure() Failure {
 		return Refused
 	case isBlamed:
 		return Died
+	case s.Untested != nil && s.Untested.Case == wire.UntestedRelapse:
+		return Relapsed
+	case s.Untested != nil:
+		return Untested
 	case s.Stages == nil || s.Stages.Failure == "":
 		return NoFailure
 	case s.Stages.Vacant > 0:

@@ -17,7 +17,6 @@ func (d *decision) fail(failure Failure) Step {
 }
 
 func (d *decision) chooseEnd(failure Failure) Action {
-	isUntested := failure == Untested || failure == Blocked
 	switch {
 	case d.Activity == Undoing:
 		return EndUndo
@@ -27,7 +26,7 @@ func (d *decision) chooseEnd(failure Failure) Action {
 		return Abort
 	case d.Resumes:
 		return Leave
-	case isUntested && !d.UndoesUntested:
+	case failure.IsUntested() && !d.UndoesUntested:
 		return Hold
 	}
 	return Undo

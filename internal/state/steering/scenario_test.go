@@ -193,6 +193,8 @@ func (r *run) status(words []string) *wire.RolloutStatus {
 			s.Blocked = true
 		case "untested":
 			p.Untested = true
+		case "relapse":
+			s.Untested = &wire.Untested{Case: wire.UntestedRelapse}
 		case "stage-fails":
 			p.Failure = "why"
 		case "stuck":
@@ -230,7 +232,7 @@ var (
 	failureNames = map[Failure]string{
 		Interrupted: "interrupted", Ended: "ended", LockLost: "lock lost", Refused: "refused", Died: "died",
 		StageFailed: "stage failed", Deserted: "deserted", Untested: "untested", Stalled: "stalled", Blocked: "blocked",
-		ShortLived: "short-lived",
+		Relapsed: "relapsed", ShortLived: "short-lived",
 	}
 	noteNames = map[NoteKind]string{
 		StageBegun: "stage begun", NoCanary: "no canary", NobodyHeldBack: "nobody held back", Healthy: "healthy",

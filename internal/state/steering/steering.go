@@ -88,11 +88,7 @@ func AfterRevert(settings Settings) State {
 // Next returns the step that follows from a state and the facts, and the state after it.
 func Next(s State, f Facts) (State, Step) {
 	d := decision{State: s.copyAt(f.Now), Facts: f}
-	step := d.decide()
-	if step.Failure != NoFailure && d.Activity != Undoing { // a rollout that stops must admit nobody else
-		d.Record = s.Record
-	}
-	return d.conclude(step)
+	return d.conclude(d.decide())
 }
 
 // NeedsProgress reports whether each status must have wire.RolloutStatus.Stages, which the oldest nodes lack.

@@ -52,10 +52,14 @@ const (
 	StageFailed         // see wire.StageProgress.Failure
 	Deserted            // the same, and consumers of the stage have ended
 	Untested            // those who could try the change fail for other reasons
+	Relapsed            // the change has cured a service, and one of its consumers is sick again
 	Stalled             // the timeout has passed
 	Blocked             // the same, and only consumers that fail for other reasons are in the way
 	ShortLived          // the same, because no process of a service has outlasted the bake
 )
+
+// IsUntested reports whether the failure says nothing against the change.
+func (f Failure) IsUntested() bool { return f == Untested || f == Relapsed || f == Blocked }
 
 // Note is an event that changes no decision.
 type Note struct {

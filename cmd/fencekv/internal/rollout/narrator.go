@@ -34,9 +34,11 @@ type narrator struct {
 	seen map[life]wire.Consumer // during stages, or if trials are repeated
 
 	// What the user has been told:
-	unseen         unseenWarnings
-	toldOfChecks   bool // which services have health checks
-	toldOfNoCanary bool
+	unseen           unseenWarnings
+	toldOfChecks     bool // which services have health checks
+	toldOfNoCanary   bool
+	toldOfFlapping   bool
+	toldOfCorrection bool
 }
 
 // begin is called once the store has the record.
@@ -59,6 +61,10 @@ func (n *narrator) tell(ctx context.Context, t turn) {
 	n.state, n.latest = t.state, cmp.Or(t.status, n.latest)
 	for _, note := range t.step.Notes {
 		n.tellNote(ctx, note, t.status)
+	}
+	if t.status != nil && t.step.Failure == steering.NoFailure {
+		n.warnOfFlapping(t.status.Flapping)
+		n.noteCorrection(t)
 	}
 	if t.step.Action == steering.Admit && steering.Unfilled(t.status) > 0 { // a successor may be new, and may stop
 		n.noteConsumers(ctx)

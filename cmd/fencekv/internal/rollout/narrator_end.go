@@ -50,10 +50,13 @@ func warnOfSickMachines(a *cli.App, s *wire.RolloutStatus) {
 
 func (n *narrator) explainHold(ctx context.Context, t turn) {
 	n.announceFailure(t)
-	cli.Notef(n.app, "Nothing was undone, because the change may not be to blame. Its rollout is stuck.\n%s\n"+
-		"When the consumers work again, run the same apply to continue.\n", n.adviseUnchanged(ctx))
+	why, when := "the change may not be to blame", "When the consumers work again, run"
+	if t.step.Failure == steering.Relapsed {
+		why, when = "the service failed with the old values too", "If the change is right, run"
+	}
+	cli.Notef(n.app, "Nothing was undone, because %s. Its rollout is stuck.\n%s\n%s the same apply to continue.\n", why, n.adviseUnchanged(ctx), when)
 	if t.state.HoldsBack() && !n.takesOver {
-		cli.Notef(n.app, "Add --take-over, so that apply can still undo the change, or replace it with a new one.\n")
+		cli.Notef(n.app, "With --take-over, that run can still undo the change.\n")
 	}
 }
 

@@ -15,7 +15,10 @@ import (
 	"github.com/fencekv/fencekv/internal/state/steering"
 )
 
-var errUntested = errors.New("the change can't be tested, because consumers fail for other reasons")
+var (
+	errUntested = errors.New("the change can't be tested, because consumers fail for other reasons")
+	errRelapsed = errors.New("the change has cured a service, but one of its consumers is sick again")
+)
 
 // announceFailure says why the rollout has failed, and what may help.
 func (n *narrator) announceFailure(t turn) {
@@ -35,7 +38,9 @@ func (n *narrator) describeFailure(t turn) error {
 	case steering.StageFailed, steering.Deserted:
 		return errors.New(s.Stages.Failure)
 	case steering.Untested:
-		return untestedIn(s)
+		return withSickness(errUntested, s)
+	case steering.Relapsed:
+		return withSickness(errRelapsed, s)
 	case steering.Stalled:
 		return n.describeTimeout(t)
 	case steering.Blocked:
@@ -124,9 +129,8 @@ func refusalOf(s *wire.RolloutStatus) error {
 	return errors.New(strings.Join(lines, "\n"))
 }
 
-// untestedIn returns errUntested, with a line for each consumer that fails its health check.
-func untestedIn(s *wire.RolloutStatus) error {
-	err := errUntested
+// withSickness adds a line to err for each consumer that fails its health check.
+func withSickness(err error, s *wire.RolloutStatus) error {
 	for _, c := range s.Consumers {
 		if c.Sick {
 			err = fmt.Errorf("%w\n%s %s", err, c.Name, reasonOf(&c))

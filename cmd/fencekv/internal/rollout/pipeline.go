@@ -118,7 +118,6 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 		return fmt.Errorf("%s takes a lock under %s%s: %w", p.nameOf("rollout"), wire.RolloutPrefix, p.prefix, err)
 	}
 	defer func() { _ = alive.Release(context.WithoutCancel(ctx)) }() // if this fails, the lease ends by itself
-	a.Host.OutliveReaders() // the health of the service decides how a rollout ends, not the reader of its log
 	if len(p.changes) == 0 {
 		var written uint64
 		written, err = p.recorder.writeRecord(ctx, &record)
@@ -215,15 +214,25 @@ func (p *pipeline) end(ctx context.Context, t turn) error {
 		p.narrator.announceFailure(t)
 		p.narrator.noteConsumers(ctx)
 		exit = &abortDue{func(ctx context.Context) error { return p.abortFailed(ctx, t) }}
-	case action == steering.Hold:
-		p.narrator.explainHold(ctx, t)
-	case action == steering.Leave:
-		p.narrator.explainLeave(ctx, t)
+	default:
+		p.leaveStuck(ctx, t)
 	}
 	if ended := p.recorder.ended; ended != nil {
 		return p.narrator.explainYield(ended)
 	}
 	return exit
+}
+
+// leaveStuck ends a run that undoes nothing.
+func (p *pipeline) leaveStuck(ctx context.Context, t turn) {
+	if t.step.Failure.IsUntested() {
+		p.recorder.markUntested(ctx, t.status)
+	}
+	if t.step.Action == steering.Hold {
+		p.narrator.explainHold(ctx, t)
+	} else {
+		p.narrator.explainLeave(ctx, t)
+	}
 }
 
 // finish records that the rollout has succeeded.
@@ -287,6 +296,9 @@ func (p *pipeline) readStatus(ctx context.Context, state *steering.State) (*wire
 		if c.Reason != "" {
 			s.Consumers[i].Reason = p.backup.mask(ctx).Hide(c.Reason)
 		}
+	}
+	if f := s.Flapping; f != nil {
+		f.CheckFailure = p.backup.mask(ctx).Hide(f.CheckFailure)
 	}
 	return &s, nil
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
-	"github.com/fencekv/fencekv/internal/text/jsonerror"
 	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
@@ -27,8 +26,9 @@ const recordSize = 16 << 10
 // preparation finds out whether a change can be watched and undone, and makes its first record.
 type preparation struct {
 	*setup
-	dry      bool // it has no lock, and no run follows
-	narrator *narrator
+	dry         bool // it has no lock, and no run follows
+	isRehearsal bool // another one follows the abort, and prints the warnings
+	narrator    *narrator
 
 	record rollouts.Record
 	backup *backup
@@ -45,6 +45,7 @@ func (r *Flags) Preview(ctx context.Context, a *cli.App, c *cli.Caller, plan *pl
 	if !r.On || len(plan.Changes) == 0 {
 		return nil
 	}
+	r.WarnOfSickness(ctx, a, c, plan.Have.Prefix)
 	p := r.newPreparation(a, c, plan)
 	p.dry = true
 	return p.prepare(ctx, plan)
@@ -76,13 +77,16 @@ func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 		return err
 	}
 	p.narrator.latest = &s
-	if p.dry || p.app.Flags.Output != cli.AsJSON { // otherwise a refusal must be all that stderr has
+	takesOver := p.takesOver && len(p.changes) > 0 && isStuckInStages(&s)
+	p.isRehearsal = takesOver && !p.dry
+	isSilent := !p.dry && p.app.Flags.Output == cli.AsJSON // a refusal must be all that stderr has
+	if !isSilent && !p.isRehearsal {
 		p.narrator.warnOfUnseen(&s)
 	}
 	if err := p.refuseForNow(p.checkConsumers(&s)); err != nil {
 		return err
 	}
-	if p.takesOver && len(p.changes) > 0 && isStuckInStages(&s) {
+	if takesOver {
 		plan, err = p.prepareTakeOver(ctx, &s, plan)
 	} else {
 		p.backup, err = readBackup(ctx, p.setup, plan)
@@ -254,7 +258,7 @@ func (p *preparation) prepareStages(ctx context.Context, s *wire.RolloutStatus) 
 			"Nothing was changed. To keep them, an administrator can run: %s%s",
 			p.nameOf("stages"), term.CountOf(len(deleted), "key"), shell.Command("fencekv policy set %s --retention 30d", p.prefix), withoutStages)
 	}
-	if p.bake == 0 && p.check == "" {
+	if p.bake == 0 && p.check == "" && !p.isRehearsal {
 		cli.Notef(p.app, "warning: without %s or --check, a stage ends as soon as its consumers are healthy, so a later crash can reach all%s\n",
 			cmp.Or(term.Mark(p.HasTarget(), "a bake"), "--bake"), p.adviseLine("To watch each stage", "bake: 1m"))
 	}
@@ -264,16 +268,12 @@ func (p *preparation) prepareStages(ctx context.Context, s *wire.RolloutStatus) 
 
 // continueStages takes over the stages of a pipeline that has died. The same consumers stay admitted.
 func (p *preparation) continueStages(ctx context.Context) error {
-	stored, err := p.client.Get(ctx, rollouts.RecordKey(p.prefix))
+	dead, err := readRecord(ctx, p.client, p.prefix)
 	if err != nil {
 		return err
 	}
-	var dead rollouts.Record
-	if err := jsonerror.Unmarshal(stored.Value, &dead); err != nil {
-		return fmt.Errorf("read %s: %w", stored.Key, err)
-	}
 	if rollouts.IsUnderWay(dead.Phase) { // otherwise somebody has just ended it
-		p.record.Stages, p.record.Revision, p.record.Changes = dead.Stages, cmp.Or(dead.Revision, stored.Revision), dead.Changes
+		p.record.Stages, p.record.Revision, p.record.Changes = dead.Stages, dead.Revision, dead.Changes
 		p.record.Passed = dead.Passed
 		if dead.Policy().HasSuccessors() { // they must stay admitted
 			p.record.SetPolicy(p.repeatingPolicy())

@@ -1,8 +1,10 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/fencekv/fencekv/client"
@@ -12,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/history"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/text/jsonerror"
 )
 
 var (
@@ -40,6 +43,31 @@ func recordOp(prefix string, record *rollouts.Record, c client.Condition) client
 // writeRecord stores only the record. That is outside the prefix, so a check makes it depend on the token.
 func (r *recorder) writeRecord(ctx context.Context, record *rollouts.Record) (uint64, error) {
 	return r.write(ctx, record, []client.Op{client.CheckOp(r.prefix+"@rollout", client.Absent())})
+}
+
+// markUntested lets a status say why the rollout is stuck. It changes the stored record, and not that of the
+// pipeline, which may already have the next stage. s is the last status.
+func (r *recorder) markUntested(ctx context.Context, s *wire.RolloutStatus) {
+	record, err := readRecord(ctx, r.client, r.prefix)
+	if err != nil || record.Token != r.token {
+		return
+	}
+	record.NoteUntested(s)
+	_, _ = r.writeRecord(ctx, record) // it is only shown
+}
+
+// readRecord returns the stored record of a prefix.
+func readRecord(ctx context.Context, c *cli.Caller, prefix string) (*rollouts.Record, error) {
+	stored, err := c.Get(ctx, rollouts.RecordKey(prefix))
+	if err != nil {
+		return nil, err
+	}
+	var record rollouts.Record
+	if err := jsonerror.Unmarshal(stored.Value, &record); err != nil {
+		return nil, fmt.Errorf("read %s: %w", stored.Key, err)
+	}
+	record.Revision = cmp.Or(record.Revision, stored.Revision)
+	return &record, nil
 }
 
 // writeBack writes the undo, unless any key of the tree has changed since the rollout began. The token

@@ -1,0 +1,61 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/steering"
+)
+
+// WarnOfSickness says before a change what the health of the services will mean for its rollout. It says nothing if
+// it can't find out.
+func (r *Flags) WarnOfSickness(ctx context.Context, a *cli.App, c *cli.Caller, prefix string) {
+	if !r.On {
+		return
+	}
+	s, err := trees.ReadRollout(ctx, c, prefix, 1)
+	if err != nil {
+		return
+	}
+	for _, service := range s.SickServices {
+		cli.Notef(a, "warning: the service of %s fails its health check in %s, and passes it in none\n",
+			term.Printable(service.Name), term.CountOf(int(service.Sick), "consumer"))
+	}
+	if len(s.SickServices) > 0 {
+		cli.Notef(a, "Unless the change cures such a service, the rollout may stop as untested, and stay stuck\n")
+	}
+	if r.takesOver && s.Cures && isStuckInStages(&s) {
+		cli.Notef(a, "warning: the stuck rollout has cured some consumers. After its abort, they fail again until their new stage\n"+
+			"To avoid that, first run: %s\n", trees.EndCommand("accept", prefix, s.Rollout.Revision))
+	}
+}
+
+// warnOfFlapping names a consumer that fails some health checks with the change. f may be nil.
+func (n *narrator) warnOfFlapping(f *wire.Flapping) {
+	if f == nil || n.toldOfFlapping {
+		return
+	}
+	n.toldOfFlapping = true
+	cli.Notef(n.app, "warning: %s has failed three health checks with the change%s\nOnly three failures in a row stop the rollout\n",
+		term.Printable(f.Name), term.Mark(f.CheckFailure != "", ": "+term.Printable(f.CheckFailure)))
+}
+
+// noteCorrection says once that a bake keeps a correction from consumers that fail without it.
+func (n *narrator) noteCorrection(t turn) {
+	isBaking := t.state.Activity == steering.Baking && t.step.Action != steering.Bake // that one is not announced yet
+	if n.toldOfCorrection || !isBaking || t.status.Stages == nil || t.status.Stages.AwaitCorrection == 0 {
+		return
+	}
+	n.toldOfCorrection = true
+	accept := trees.EndCommand("accept", n.prefix, t.state.Record.Revision)
+	shortcut := "cancel this run, which undoes the change, and apply it again " + cmp.Or(term.Mark(n.HasTarget(), "with --stages="), "without --stages")
+	if t.state.Resumes { // its end leaves a stuck rollout, which needs no admin right
+		shortcut = "cancel this run, and then run: " + accept
+	}
+	cli.Notef(n.app, "note: the change is a correction, and the bake keeps it from %s\nTo give it to all at once, %s\nWith the admin right, you can leave this run alone: %s\n",
+		term.CountOf(int(t.status.Stages.AwaitCorrection), "failing consumer"), shortcut, accept)
+}
