@@ -307,9 +307,11 @@ class Client(Writer):
                 unless it can start from the cache.
             parse_float: As for document.
             health: Says whether the program works, so that a rollout undoes a change that breaks
-                it. It runs every 5 s in a thread, and fails with an exception, with False or after
-                3 s. Three failures in a row are reported as a refusal, until two checks in a row
-                pass. It changes nothing else. Config.stopping ends the checks.
+                it. It runs every 5 s in a new thread, and fails with an exception, with False or
+                after 3 s. Three failures in a row are reported as a refusal, until two checks in a
+                row pass. The first call waits for running imports. Each call gives back what it has
+                taken from Django, peewee and SQLAlchemy's scoped sessions. Config.stopping ends the
+                checks.
             healthy_within: Seconds for the first pass of health after a start or a new value.
         """
         prefixes, pid = _as_list(layers), os.getpid()

@@ -27,17 +27,6 @@ _T = TypeVar("_T")
 
 _RESUME_TIMEOUT = 3  # for so long, a forked child waits for the store
 
-_forks = 0  # that this process has made
-
-
-def _count_fork() -> None:
-    global _forks
-    _forks += 1
-
-
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_parent=_count_fork)
-
 
 @dataclass(frozen=True)
 class Options:
@@ -164,7 +153,7 @@ class _Follower:
         self._thread = _fork.thread(self._run, "fencekv config")
         self._forget_exit: Callable[[], None] = lambda: None
         self._closed = False
-        self._forks_at_start = self._forks_at_read = _forks
+        self._forks_at_start = self._forks_at_read = _fork.count()
         if options.health is not None and not _health_function.is_left_with_parent(options.health):
             self._reporter.add_check(options.health, options.healthy_within, self._only_forks)
 
@@ -216,7 +205,7 @@ class _Follower:
 
     def read(self) -> Any:
         if not _health_function.is_caller():  # a check doesn't show that a parent uses the values
-            self._forks_at_read = _forks
+            self._forks_at_read = _fork.count()
         while self._readable_at and time.monotonic() < self._readable_at:
             if threading.current_thread() is self._thread:
                 break
@@ -378,7 +367,8 @@ class _Follower:
 
         It is the oldest consumer, but proves nothing as a canary.
         """
-        return not self._options.on_change and self._forks_at_read == self._forks_at_start < _forks
+        is_unread_since_fork = self._forks_at_read == self._forks_at_start < _fork.count()
+        return is_unread_since_fork and not self._options.on_change
 
     def _load_cache(self) -> bool:
         try:

@@ -10,7 +10,8 @@ import signal
 import sys
 import threading
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from types import FrameType
 from typing import Any, NoReturn
 
@@ -138,7 +139,8 @@ class Sigterm:
     def observe(cls) -> None:
         handler = cls.unobserved_handler()
         if handler and threading.current_thread() is threading.main_thread():
-            signal.signal(signal.SIGTERM, cls(handler)._handle)
+            with _keeping_action(signal.SIGTERM):
+                signal.signal(signal.SIGTERM, cls(handler)._handle)
 
     @classmethod
     def unobserved_handler(cls) -> Callable[[int, FrameType | None], object] | None:
@@ -150,3 +152,23 @@ class Sigterm:
     def _handle(self, number: int, frame: FrameType | None) -> None:
         Sigterm.received = True
         self._handler(number, frame)
+
+
+@contextmanager
+def _keeping_action(number: int) -> Iterator[None]:
+    """Undo what signal.signal changes in the kernel, which Python can't read.
+
+    gunicorn and asyncio ask that SIGTERM interrupts no system call, and C code may have a handler.
+    """
+    try:
+        import ctypes
+
+        sigaction = ctypes.CDLL(None).sigaction
+    except Exception:  # Windows, or a Python without ctypes
+        yield
+        return
+    action = ctypes.create_string_buffer(1024)  # larger than any system's struct
+    is_saved = sigaction(number, None, action) == 0
+    yield
+    if is_saved:
+        sigaction(number, action, None)

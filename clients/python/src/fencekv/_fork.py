@@ -20,6 +20,10 @@ from contextvars import ContextVar
 # same for all greenlets, if the program imports this package before it patches.
 _owner: ContextVar[int | None] = ContextVar("fencekv_owner", default=None)
 
+# Is set in a health check. Its children are helpers, and no workers of the program.
+uncounted: ContextVar[bool] = ContextVar("fencekv_uncounted", default=False)
+_forks = 0
+
 _sockets: weakref.WeakKeyDictionary[socket.socket, os.stat_result] = weakref.WeakKeyDictionary()
 
 
@@ -54,6 +58,17 @@ def keep_from_children(sock: socket.socket) -> None:
         _sockets[sock] = os.fstat(sock.fileno())
 
 
+def count() -> int:
+    """Return how often the program has forked."""
+    return _forks
+
+
+def _count_fork() -> None:
+    global _forks
+    if not uncounted.get():
+        _forks += 1
+
+
 def _enter_child() -> None:
     _owner.set(None)  # a function of the program has forked, and its child may use the client
     for sock, identity in list(_sockets.items()):
@@ -71,4 +86,4 @@ def _disconnect(file: int) -> None:
 
 
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_enter_child)
+    os.register_at_fork(after_in_parent=_count_fork, after_in_child=_enter_child)

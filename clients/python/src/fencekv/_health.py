@@ -58,6 +58,10 @@ class HealthState:
         self._due, self._deadline = now + DELAY, now + self._within
         self.failure = f"no result within {self._within:g}s"
 
+    def postpone(self, until: float) -> None:
+        """Delay the first check, but leave it half of the time in which it must pass."""
+        self._due = max(self._due, min(until, self._deadline - self._within / 2))
+
     def stop(self) -> None:
         """End the checks for good."""
         self._stopped = True

@@ -2,18 +2,29 @@
 
 from __future__ import annotations
 
+import logging
 import queue
 import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from contextvars import Context
 from typing import Any
 
-from . import _exit, _fork
+from . import _exit, _fork, _health, _imports
 from ._health import INTERVAL, CallState, HealthState, Phase
 from ._health_function import HealthFunction
 
+_log = logging.getLogger("fencekv")
+
 _SICK_PREFIX = "fails its health check: "
+_IMPORT_POLL = 0.1  # seconds
+
+_FORK_WARNING = (
+    "this process has forked after a health check. If the check uses a pool, the children share "
+    "its connections, and can get each other's responses. Drop those connections with "
+    "os.register_at_fork, as the section 'A check that uses a database' of the Python guide shows"
+)
 
 
 class HealthCheck:
@@ -38,6 +49,10 @@ class HealthCheck:
         # The result of a call, or None for any other news.
         self._news: queue.SimpleQueue[str | None] = queue.SimpleQueue()
 
+        # Only the check's thread uses these.
+        self._forks_at_first_call: int | None = None
+        self._has_warned = False
+
         self._mutex = threading.Lock()  # guards the fields below
         self._state = HealthState(within)
         self._said: dict[str, Any] = {}  # the report as it would be without a check
@@ -56,7 +71,8 @@ class HealthCheck:
             self._news.put(None)
         elif said["state"] == "healthy":
             self._started = True
-            _fork.thread(self._run, "fencekv health").start()
+            # Newer Pythons can give a thread its starter's context, which may be a request's.
+            Context().run(_fork.thread(self._run, "fencekv health").start)
 
     def stop(self) -> None:
         self._stopping = True
@@ -71,6 +87,9 @@ class HealthCheck:
                     return
                 begins = self._advance(result)
                 wake_at = self._state.wake_at()
+                if self._awaits_first_call():
+                    wake_at = min(wake_at, time.monotonic() + _IMPORT_POLL)
+            self._warn_of_fork()
             if begins:
                 self._begin_call()
             result = None
@@ -82,10 +101,18 @@ class HealthCheck:
         def call() -> None:
             self._news.put(self._function.call(self._is_awaited))
 
+        if self._forks_at_first_call is None:
+            self._forks_at_first_call = _fork.count()
         try:
             _fork.thread(call, "fencekv health call").start()
         except RuntimeError:
             self._news.put("no thread could start")
+
+    def _warn_of_fork(self) -> None:
+        has_forked = self._forks_at_first_call not in (None, _fork.count())
+        if has_forked and not self._has_warned:
+            self._has_warned = True
+            _log.warning(_FORK_WARNING)
 
     def _is_awaited(self) -> bool:
         return self._state.call is CallState.CURRENT and not self._is_stopping()
@@ -98,12 +125,17 @@ class HealthCheck:
     def _advance(self, result: str | None) -> bool:
         """Report a new phase, and return whether a call must begin."""
         is_checked, now = self._note_statement(), time.monotonic()
+        if self._awaits_first_call() and _imports.are_running():
+            self._state.postpone(now + _IMPORT_POLL + _health.DELAY)
         if result is not None:
             self._state.advance(now)  # this thread may be late, and a late result must not count
             self._state.returned(result)
         begins = self._state.advance(now)
         self._publish(self._compose(is_checked))
         return begins
+
+    def _awaits_first_call(self) -> bool:
+        return self._forks_at_first_call is None and self._state.phase is Phase.UNPROVEN
 
     def _note_statement(self) -> bool:
         """Pass the program's state on, and return whether this process is checked."""

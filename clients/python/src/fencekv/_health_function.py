@@ -7,11 +7,12 @@ import inspect
 import logging
 import os
 from collections.abc import Awaitable, Callable
-from concurrent.futures import wait
+from concurrent.futures import Future, wait
+from contextlib import ContextDecorator, suppress
 from contextvars import ContextVar
 from typing import Any
 
-from . import _fork
+from . import _fork, _fork_gate, _health, _libraries
 from ._hedge import TICK
 
 _log = logging.getLogger("fencekv")
@@ -40,12 +41,17 @@ class HealthFunction:
     def __init__(self, function: Callable[[], object]) -> None:
         self._function = function
         self._logged = ""  # the last failure since a pass
+        self._has_doubted = False
 
     def call(self, is_awaited: Callable[[], bool]) -> str:
         """Return the failure, or "" for a pass. An exception's text may quote a secret."""
         _is_awaited.set(is_awaited)
+        _fork.uncounted.set(True)
+        # A fork from an event loop would block the very call that it waits for.
+        fork_delay = 0 if isinstance(self._function, _OnLoop) else _health.TIMEOUT
         try:
-            failure = detail = _failure_in(self._function())
+            with _fork_gate.closed(fork_delay):
+                failure = detail = _libraries.call_and_release(self._find_failure)
         except BaseException as error:  # sys.exit can't end the program from a thread
             failure = type(error).__name__
             detail = f"{failure}: {_text_of(error)}"
@@ -55,6 +61,39 @@ class HealthFunction:
             if failure:
                 _log.warning("the health check fails: %s", detail)
         return failure
+
+    def _find_failure(self) -> str:
+        result = self._function()
+        self._warn_of_doubt(result)
+        return _failure_in(result)
+
+    def _warn_of_doubt(self, result: object) -> None:
+        """Programs may rely on the rule that any other result passes, so this only logs."""
+        if self._has_doubted or inspect.isawaitable(result):
+            return
+        with suppress(Exception):  # from a property of the result
+            if doubt := _doubt_about(result):
+                self._has_doubted = True
+                _log.warning(
+                    "the health check has returned %s, which counts as a pass. "
+                    "To fail, raise an exception or return False",
+                    doubt,
+                )
+
+
+def _doubt_about(result: object) -> str:
+    """Describe a result that suggests a check which can never fail."""
+    for name, lowest_failure in ("status_code", 400), ("status", 400), ("returncode", 1):
+        code = getattr(result, name, None)
+        if isinstance(code, int) and code >= lowest_failure:
+            return f"a result whose {name} is {code}"
+    if isinstance(result, BaseException):
+        return "an exception"
+    if inspect.isroutine(result):
+        return "a function that it hasn't called"
+    if isinstance(result, (Future, ContextDecorator)):
+        return "work that it hasn't waited for"
+    return ""
 
 
 def _failure_in(result: object) -> str:
@@ -106,7 +145,7 @@ class _OnLoop:
 
         async def run() -> object:
             uncancelled.append(asyncio.current_task())
-            return await awaitable
+            return await _libraries.await_and_release(awaitable)
 
         future = asyncio.run_coroutine_threadsafe(run(), self._loop)
         while not future.done():
