@@ -1,0 +1,69 @@
+//go:build linux
+
+package sql_test
+
+import (
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/fencekv/fencekv/test/kit/counterparts"
+)
+
+// If this fails, a health check from the Python guide hangs a service, or gives a user another one's rows.
+func TestGuideChecksPython(t *testing.T) {
+	libraries := counterparts.Chosen(t, "django")
+	if libraries == nil {
+		t.Skip("make suite NAME=matrix runs this")
+	}
+	python := libraries.Program("python")
+	version, err := exec.Command(python, "-m", "django", "--version").Output()
+	check(t, err)
+	libraries.Met(t, string(version))
+	guide, err := os.ReadFile("../../docs/develop/python.md")
+	check(t, err)
+
+	// fromGuide returns a library's check and its hook for forks.
+	fromGuide := func(library string) []string {
+		row := regexp.MustCompile("(?m)^\\| " + library + " \\| `(.+)` \\| .*`(.+)` \\|$").FindStringSubmatch(string(guide))
+		if row == nil {
+			t.Fatalf("the guide has no check for %s", library)
+		}
+		return []string{"LIBRARY=" + library, "CHECK=" + row[1], "HOOK=" + row[2]}
+	}
+	service := func(server, options string, env ...string) guideService {
+		return guideService{command: func() *exec.Cmd {
+			cmd := exec.Command("sh", "-c", `exec "$0" -B -m `+server, python)
+			cmd.Env = append(os.Environ(), "PYTHONPATH=testdata/guides:../../clients/python/src", "OPTIONS="+options)
+			cmd.Env = append(cmd.Env, "RESULTS="+t.TempDir())
+			cmd.Env = append(cmd.Env, env...)
+			return cmd
+		}}
+	}
+	const (
+		gunicorn = "gunicorn --preload --workers=2 --timeout=0 --no-control-socket --bind=127.0.0.1:$PORT "
+		celery   = "celery --quiet --app=service:celery worker --concurrency=2"
+		uvicorn  = "uvicorn --no-access-log --port=$PORT async_service:app"
+
+		module  = gunicorn + "service:app"
+		factory = gunicorn + "'service:slow_factory()'" // the master checks before it forks
+	)
+	example := "EXAMPLE=" + guideExample(t, "python.md", "FastAPI(")
+	if !strings.Contains(example, ", health=health") {
+		t.Fatal("async_service.py can't take the check out of the guide's example")
+	}
+	compareWithUnchecked(t, map[string]guideService{
+		"SQLAlchemy":               service(module, "", fromGuide("SQLAlchemy")...),
+		"SQLAlchemy in a factory":  service(factory, "hook", fromGuide("SQLAlchemy")...),
+		"SQLAlchemy in Celery":     service(celery, "hook celery", fromGuide("SQLAlchemy")...),
+		"Django":                   service(factory, "", fromGuide("Django")...),
+		"Django with a pool":       service(factory, "hook pool", fromGuide("Django")...),
+		"peewee":                   service(factory, "", fromGuide("peewee")...),
+		"peewee with a pool":       service(factory, "hook pool", fromGuide("peewee")...),
+		"FastAPI":                  service(uvicorn, "", example),
+		"FastAPI, scoped sessions": service(uvicorn, "scoped", example),
+		"FastAPI, Django":          service(uvicorn, "django", example),
+	})
+}
