@@ -64,7 +64,7 @@ func TestPython(t *testing.T) {
 		t.Skip("needs Python: apt-get install python3")
 	}
 	t.Setenv("PYTHONPATH", pythonSource)
-	runProgram(t, python, "-B", "adapter.py")
+	runProgram(t, python, "-B", "adapter.py").runCheckFailureCases(t)
 }
 
 func TestJavaScript(t *testing.T) {

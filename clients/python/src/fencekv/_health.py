@@ -12,6 +12,7 @@ DEFAULT_WITHIN = 60
 
 _FAILURES_TO_SICKEN = 3
 _PASSES_TO_HEAL = 2
+_FAILURES_TO_WARN = 3  # they need not come in a row
 
 
 class Phase(Enum):
@@ -38,6 +39,10 @@ class HealthState:
         self.phase = Phase.CHANGING
         self.call = CallState.NONE
         self.failure = ""  # of the last check. It stays the same while the program is sick
+        # A failure that has not made the program sick. Each report pushes an older one out of the
+        # history that rollouts read, so this is set only once while UNPROVEN, and once while WELL.
+        self.warning = ""
+        self._failures = 0  # while WELL with these values
         self._within = within  # how long the phase UNPROVEN may last
         self._streak = 0  # results in a row that speak against the phase
         self._stopped = False  # a shutdown has begun, so no further check counts
@@ -48,6 +53,7 @@ class HealthState:
     def change(self) -> None:
         """Note that the program is about to use other values."""
         self._enter(Phase.CHANGING)
+        self._failures = 0
         self._close_check()
 
     def accept(self, now: float) -> None:
@@ -105,7 +111,12 @@ class HealthState:
             self.failure = failure
         if self.phase is Phase.UNPROVEN and passed:
             self._enter(Phase.WELL)
+        elif self.phase is Phase.UNPROVEN:
+            self.warning = self.warning or failure
         elif self.phase is Phase.WELL and not passed:
+            self._failures += 1
+            if self._failures == _FAILURES_TO_WARN:
+                self.warning = failure
             self._extend_streak(_FAILURES_TO_SICKEN, Phase.SICK)
         elif self.phase is Phase.SICK and passed:
             self._extend_streak(_PASSES_TO_HEAL, Phase.WELL)
@@ -119,6 +130,7 @@ class HealthState:
 
     def _enter(self, phase: Phase) -> None:
         self.phase, self._streak = phase, 0
+        self.warning = ""
 
     def _close_check(self) -> None:
         self._timeout = None

@@ -152,6 +152,8 @@ class HealthCheck:
         if not is_checked:
             report["onlyForks"] = True
         if is_checked and report["state"] == "healthy":
+            if self._state.warning:
+                report["checkFailure"] = self._state.warning
             if self._state.phase is Phase.SICK:
                 report.update(state="refused", sick=True, reason=_SICK_PREFIX + self._state.failure)
             elif self._state.phase is not Phase.WELL:
