@@ -88,8 +88,7 @@ func compareWithUnchecked(t *testing.T, services map[string]guideService) {
 			defer reachSickness() // a service that fails must not hold up the others
 			defer reachOutage()
 			t.Run(name, func(t *testing.T) {
-				checked := startGuideProgram(t, service, database.Address, "1")
-				unchecked := startGuideProgram(t, service, database.Address, "")
+				checked, unchecked := startTwins(t, service, database.Address)
 				serveAndCompare(t, service, checked, unchecked)
 				reachOutage()
 				beforeOutage.Wait()
@@ -108,6 +107,18 @@ func compareWithUnchecked(t *testing.T, services map[string]guideService) {
 	}
 	close(restarted)
 	running.Wait()
+}
+
+// guideStarts lets services start in turn. Together, they would starve each other's first checks.
+var guideStarts sync.Mutex
+
+func startTwins(t *testing.T, service guideService, databaseAddress string) (checked, unchecked *guideProgram) {
+	guideStarts.Lock()
+	defer guideStarts.Unlock()
+	checked = startGuideProgram(t, service, databaseAddress, "1")
+	unchecked = startGuideProgram(t, service, databaseAddress, "")
+	checked.await("a first report", func() bool { return len(checked.reports()) > 0 })
+	return checked, unchecked
 }
 
 func isSick(report wire.ConsumerReport) bool { return report.Sick }
