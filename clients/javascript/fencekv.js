@@ -64,7 +64,6 @@ export class Client {
   }
 
   async get(key, { signal, ...query } = {}) {
-    checkNotEmpty({ revision: query.revision, version: query.version });
     const { headers, bytes } = await this.#nodes.read({ path: pathOf("kv", key), query, signal });
     return {
       bytes,
@@ -95,7 +94,6 @@ export class Client {
   }
 
   async list(options) {
-    checkNotEmpty({ revision: options?.revision });
     return this.read("/v1/kv", options);
   }
 
@@ -114,7 +112,6 @@ export class Client {
   }
 
   async diff({ signal, ...options } = {}) {
-    checkNotEmpty({ from: options.from, to: options.to });
     const keys = [];
     for (let query = { limit: 1000, ...options }, { storeId } = this; ; ) {
       const answer = await this.#nodes.read({ path: "/v1/diff", query, storeId, signal });
@@ -195,7 +192,6 @@ export class Client {
   async *watch({ prefix, after, signal, onRetry, ...others } = {}) {
     const { storeId = after > 0 ? this.storeId : undefined, ...unknown } = others;
     checkNoOptions(unknown);
-    checkNotEmpty({ after });
     const source = { storeId, traffic: others[TRAFFIC] };
     let failures = 0;
     while (!signal?.aborted) {

@@ -68,11 +68,6 @@ export default {
         (ifRevision) => kv.put(key, "v", { ifRevision }),
         (to) => kv.rollback(resource, { to }),
         (ifToken) => kv.acquire(key, { ttlMs: 1000, ifToken }),
-        (revision) => kv.get(key, { revision }),
-        (version) => kv.get(key, { version }),
-        (revision) => kv.list({ revision }),
-        (to) => kv.diff({ from: 1, to }),
-        (after) => kv.watch({ after }).next(),
       ],
       [
         [[]],
@@ -90,6 +85,24 @@ export default {
     }
     assert.equal((await gate.requests("")).length, sent);
     await lock.release();
+  },
+
+  async "a read takes an empty revision for none"({ signal }) {
+    const { key: name, ...rest } = await setUp();
+    const kv = /** @type {any} */ (rest.kv);
+    const [prefix, key] = [`${name}/`, `${name}/k`];
+    const { revision: from } = await kv.put(key, "old");
+    await kv.put(key, "new");
+    const keysOf = ({ keys }) => keys.map((each) => each.key);
+
+    assert.equal((await kv.get(key, { revision: "", version: "" })).text, "new");
+    assert.deepEqual(keysOf(await kv.list({ prefix, revision: "" })), [key]);
+    assert.deepEqual(keysOf(await kv.listAll({ prefix, revision: "" })), [key]);
+    assert.deepEqual(keysOf(await kv.diff({ prefix, from, to: "" })), [key]);
+    for await (const event of kv.watch({ prefix, after: "", signal })) {
+      if (event.type === "change") break;
+      await kv.put(key, "newer");
+    }
   },
 
   async "absent conditions and extra arguments keep their results"() {
