@@ -393,7 +393,8 @@ export interface HealthOptions {
    * Says whether your program works, so that a rollout undoes a change that breaks it. It runs
    * every 5 seconds once you have accepted values, and never overlaps itself. It fails if it
    * throws, rejects, or returns false or a Response that isn't ok. It also fails after 3 seconds,
-   * and the signal aborts when its result no longer counts.
+   * and the signal aborts when its result no longer counts. It runs outside any request, so it
+   * sees no store of an AsyncLocalStorage.
    *
    * New values are healthy only once it has passed. After that, three failures in a row are
    * reported as a refusal, until it passes twice in a row. The check only reports. With it, a

@@ -29,7 +29,8 @@ func TestHTTPMocks(t *testing.T) {
 	t.Run("undici", func(t *testing.T) { try(t, "wrappers.js", "undici", npmFolder(t, "undici")) })
 }
 
-// If this fails, a lock has two holders in Next.js, passwords land in its cache, or a static page no longer builds.
+// If this fails, a lock has two holders in Next.js, passwords land in its cache, a static page no longer builds,
+// or a health check gets its responses from a cache.
 func TestNext(t *testing.T) {
 	folder := npmFolder(t, "next")
 	p := newNodeProject(t)

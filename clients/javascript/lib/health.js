@@ -4,7 +4,7 @@
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
 
 // Comes before the first check of new values. A reload often returns before the program uses them.
-const HEALTH_DELAY_MS = 1000;
+export const HEALTH_DELAY_MS = 1000;
 const HEALTH_INTERVAL_MS = 5000;
 const HEALTH_TIMEOUT_MS = 3000;
 

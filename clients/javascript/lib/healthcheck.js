@@ -2,7 +2,8 @@
 
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
 import { invalid } from "./errors.js";
-import { HealthState } from "./health.js";
+import { HEALTH_DELAY_MS, HealthState } from "./health.js";
+import { runOutsideRequests } from "./scope.js";
 import { onSigterm } from "./sigterm.js";
 import { pauseSince, startTimer, until } from "./time.js";
 
@@ -21,7 +22,30 @@ export function healthOptionsOf(health, withinMs = DEFAULT_HEALTHY_WITHIN_MS) {
   }
   if (health === undefined) return undefined;
   if (typeof health !== "function") throw invalid("health is no function.\nPass one.");
-  return { health, withinMs: withinMs || DEFAULT_HEALTHY_WITHIN_MS };
+  if (withinMs > 0 && withinMs <= HEALTH_DELAY_MS) {
+    console.warn(`fencekv: healthyWithinMs is ${withinMs}, and the first check comes after a ` +
+      "second. So rollouts will undo every change. Pass milliseconds, such as 120_000.");
+  }
+  return { health: warningOfUnfinished(health), withinMs: withinMs || DEFAULT_HEALTHY_WITHIN_MS };
+}
+
+/**
+ * Wraps a check, and warns once if it returns a function, a generator or an emitter such as the
+ * request of node:http. Nothing waits for those, so they always pass.
+ * @param {HealthOptions["health"]} health @returns {HealthOptions["health"]}
+ */
+function warningOfUnfinished(health) {
+  let hasWarned = false;
+  return (signal) => {
+    const result = /** @type {any} */ (health(signal));
+    if (hasWarned || typeof result?.then === "function") return result;
+    hasWarned = [result, result?.next, result?.on].some((each) => typeof each === "function");
+    if (hasWarned) {
+      console.warn("fencekv: health has returned work that has not ended, so it passes whatever " +
+        "happens. Return a boolean, or a promise of the result.");
+    }
+    return result;
+  };
 }
 
 export class HealthCheck {
@@ -101,8 +125,8 @@ export class HealthCheck {
   }
 
   async #run() {
-    this.#call = new AbortController();
-    const failure = await callHealth(this.#health, this.#call.signal);
+    const { signal } = (this.#call = new AbortController());
+    const failure = await runOutsideRequests(() => callHealth(this.#health, signal));
     this.#call = undefined; // an abort could break a connection that the call has left in a pool
     this.#handleAndReport(() => this.#state.returned(failure));
   }

@@ -57,6 +57,15 @@ export default {
     if (isNode) assert.equal(await endOf("simulated"), "0");
   },
 
+  async "a health check runs outside the request that has started it"() {
+    assert.equal(await endOf("startedInRequest"), "0");
+    if (isNode) assert.equal(await endOf("importedInRequest"), "0");
+  },
+
+  async "a health check that can't work warns once"() {
+    if (isNode) assert.equal(await endOf("useless"), "0");
+  },
+
   async "a health check leaves the end of a process as it is"() {
     if (!isNode) return; // the guide promises this only for Node.js
     assert.equal(await endOf("idle"), "0");

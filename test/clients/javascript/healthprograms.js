@@ -1,10 +1,16 @@
 // The programs of health.js. They need no node.
 
 import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
+import { EventEmitter } from "node:events";
 import process from "node:process";
 import { setImmediate } from "node:timers/promises";
 
 const lib = "./node_modules/fencekv/lib";
+const requests = new AsyncLocalStorage();
+if (process.argv[2] === "importedInRequest") {
+  await requests.run("the import", () => import(`${lib}/healthcheck.js`));
+}
 const { Config } = await import(`${lib}/config.js`);
 const { HealthCheck } = await import(`${lib}/healthcheck.js`);
 const { ValueMask, valuesOfDocument } = await import(`${lib}/mask.js`);
@@ -112,7 +118,50 @@ function checkMask() {
   assert.equal(mask.hide(`${"x".repeat(796)}swordfish and more`), `${"x".repeat(796)}<db>`);
 }
 
+// Starts two checks in a request. Neither may see that request, or a store of the other.
+async function checkContext() {
+  const transactions = new AsyncLocalStorage();
+  const seen = [];
+  const alive = setInterval(() => {}, 1000);
+  const checkOnce = () => new Promise((resolve) => start(() => {
+    seen.push(requests.getStore(), transactions.getStore());
+    transactions.enterWith("of a check");
+    // The queries of some libraries begin only when they are awaited.
+    return { then: () => resolve(seen.push(requests.getStore())) };
+  }));
+  await requests.run("a request", () => Promise.all([checkOnce(), checkOnce()]));
+  clearInterval(alive);
+  assert.deepEqual(seen, Array(6).fill(undefined));
+}
+
+/** @param {Pass} pass */
+async function checkWarnings(pass) {
+  const { healthOptionsOf } = await import(`${lib}/healthcheck.js`);
+  /** @type {[Function, number, RegExp][]} */
+  const cases = [
+    [() => {}, 60_000, /^$/],
+    [async () => new EventEmitter(), 60_000, /^$/],
+    [() => {}, 60, /^fencekv: healthyWithinMs is 60, .*$/],
+    [() => new EventEmitter(), 60_000, /^fencekv: health has returned work .*$/],
+    [() => () => false, 60_000, /^fencekv: health has returned work .*$/],
+    [function* () { yield false; }, 60_000, /^fencekv: health has returned work .*$/],
+  ];
+  for (const [health, withinMs, want] of cases) {
+    const warnings = [];
+    console.warn = (text) => warnings.push(text);
+    const check = start(healthOptionsOf(health, withinMs).health, withinMs);
+    await pass(12_000);
+    assert.equal(stateOf(check), "healthy");
+    assert.match(warnings.join("\n"), want, String(health));
+    check.stop();
+  }
+}
+
 const programs = {
+  startedInRequest: checkContext,
+  importedInRequest: checkContext,
+  useless: async () => checkWarnings((await import("./simulated.js")).pass),
+
   async simulated() {
     const { pass } = await import("./simulated.js");
     await checkResults(pass);

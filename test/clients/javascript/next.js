@@ -4,13 +4,20 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import fs from "node:fs";
+import http from "node:http";
 import { env, execPath, exit } from "node:process";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Client } from "fencekv";
 
 const started = await fetch(`${env.FENCEKV_TEST_DRIVER}/clusters`, { method: "POST" });
 const { endpoints } = await started.json();
 const kv = new Client(endpoints, { timeoutMs: 30_000 });
 await kv.put("title", "at the build");
+
+let healthStatus = 200;
+const healthz = http.createServer((_, response) => response.writeHead(healthStatus).end());
+await once(healthz.listen(0, "127.0.0.1"), "listening");
+env.HEALTH_URL = `http://127.0.0.1:${healthz.address().port}/healthz`;
 
 /** @param {string[]} args */
 function startNext(...args) {
@@ -52,6 +59,30 @@ async function titleOf(path) {
   return (await visit(path)).match(/<body>([^<]*)/)?.[1];
 }
 
+/**
+ * Returns the states of the consumers, once all have the wanted one or a minute has passed.
+ * @param {string} wanted
+ */
+async function awaitConsumers(wanted) {
+  for (let tries = 0; ; tries++) {
+    const { keys } = await kv.list({ prefix: "rollouts/", values: true });
+    const states = keys.map(({ value }) => JSON.parse(value ?? "{}").state);
+    if (tries === 240 || states.every((state) => state === wanted)) return states;
+    await sleep(250);
+  }
+}
+
+/** Lets a page and a handler each start a config with a health check, which then gets a 503. */
+async function turnSick() {
+  for (const kind of ["page", "route"]) {
+    await kv.put(`${kind}/title`, kind);
+    await visit(`checked-${kind}`);
+  }
+  const before = await awaitConsumers("healthy");
+  healthStatus = 503;
+  return [...before, ...(await awaitConsumers("refused"))];
+}
+
 const CACHE = "app/.next/cache/fetch-cache";
 await kv.put("title", "later");
 assert.deepEqual({
@@ -63,6 +94,7 @@ assert.deepEqual({
   mock: await countToFour("count/mock"),
   dispatcher: await countToFour("count/dispatcher"),
   hold: await visit("hold"),
+  checked: await turnSick(),
   storedResponses: fs.existsSync(CACHE) ? fs.readdirSync(CACHE).length : 0,
 }, {
   staticPage: "at the build",
@@ -73,6 +105,7 @@ assert.deepEqual({
   mock: '{"count":4,"isWrapped":true}',
   dispatcher: '{"count":4,"isWrapped":true}',
   hold: '{"rival":"lock_held"}',
+  checked: ["healthy", "healthy", "refused", "refused"],
   storedResponses: 0,
 });
 server.kill();
