@@ -40,9 +40,9 @@ final class Acquire {
       }
       return new Lease(caller, call.scope(), grant, term);
     } catch (UnknownOutcomeException e) {
-      throw Platform.despiteInterrupt(this::undo) ? e.undone() : e;
+      throw Cleanup.run(this::undo) ? e.undone() : e;
     } catch (LeaseLostException e) {
-      if (Platform.despiteInterrupt(this::undo)) {
+      if (Cleanup.run(this::undo)) {
         throw e;
       }
       var why = new Failure(Failure.Kind.FINAL, false, e.getMessage(), e);
@@ -53,7 +53,7 @@ final class Acquire {
         tasks.remove(term);
       }
       if (call.request() != null) {
-        Platform.despiteInterrupt(this::undo);
+        Cleanup.run(this::undo);
       }
       throw e;
     }

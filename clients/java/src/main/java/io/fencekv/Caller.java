@@ -79,7 +79,7 @@ record Caller(Nodes nodes, long timeout) {
     Endpoint endpoint = first;
     // A patient try gets all its time. If it were cut short, a quick node would count as slow.
     long cutoff = nodes.traffic() == Traffic.PATIENT ? Long.MAX_VALUE : deadline;
-    while (!Platform.isInterrupted()) {
+    while (!Cleanup.isCanceled()) {
       try {
         Response response = probeAndSend(call, endpoint, state.round(), cutoff);
         if (!call.waits() || !response.head().isUnknown()) {

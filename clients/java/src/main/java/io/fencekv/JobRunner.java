@@ -164,7 +164,7 @@ final class JobRunner {
   }
 
   private void end(Lease lease, JobRecord ended) {
-    Platform.despiteInterrupt(() -> {
+    Cleanup.run(() -> {
       update(lease, stored -> {
         JobRecord now = parse(stored).orElse(JobRecord.NONE); // the job may have deleted it
         if (now.newest().number("token") <= lease.token()) {

@@ -154,8 +154,8 @@ public final class Lease extends KeyWriter implements AutoCloseable {
   }
 
   /**
-   * Releases the lock, even if the thread is interrupted. If no node responds, this only logs a
-   * warning, and the lock is free after its TTL. Further calls do nothing.
+   * Releases the lock, even if the thread is interrupted before or meanwhile. If no node responds,
+   * this only logs a warning, and the lock is free after its TTL. Further calls do nothing.
    *
    * @throws LeaseLostException if the lease was lost before
    */
@@ -179,7 +179,7 @@ public final class Lease extends KeyWriter implements AutoCloseable {
       term.release(); // even with a full heap, or the lock would be renewed forever
     }
     try {
-      Platform.despiteInterrupt(() -> caller.run(Call.release(grant.json())));
+      Cleanup.run(() -> caller.run(Call.release(grant.json())));
     } catch (FencekvException e) {
       if (!Term.ENDS_LEASE.contains(e.lastCode()) || e.outcome() == Outcome.UNKNOWN) {
         Log.warn(this + " may stay locked until it expires", e); // the work itself is done
@@ -231,7 +231,7 @@ public final class Lease extends KeyWriter implements AutoCloseable {
   }
 
   private void cleanUp(AutoCloseable cleanup) {
-    Platform.despiteInterrupt(() -> {
+    Cleanup.run(() -> {
       try {
         cleanup.close();
       } catch (Exception | Error e) {

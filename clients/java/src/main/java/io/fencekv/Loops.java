@@ -24,7 +24,8 @@ final class Loops {
     var needed = List.of(OutOfMemoryError.class, LockSupport.class, Log.class, Outcome.class,
         Failure.class, Failure.Kind.class, Retries.class, Retries.Round.class, Retries.State.class,
         Retries.Step.class, Connection.class, Connection.Framing.class, Head.class, Json.class,
-        JsonParser.class, Pace.class, Registration.class, Stay.class, Traffic.class);
+        JsonParser.class, Pace.class, Registration.class, Stay.class, Traffic.class,
+        Cleanup.class);
     try {
       for (Class<?> type : needed) {
         MethodHandles.lookup().ensureInitialized(type);

@@ -15,7 +15,6 @@ import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.function.BooleanSupplier;
-import java.util.function.Supplier;
 import javax.net.ssl.SSLContext;
 
 /** Clocks, threads and sockets. Tests replace them with simulated ones. All times are in ms. */
@@ -88,18 +87,6 @@ interface Platform {
 
   static boolean isInterrupted() {
     return Thread.currentThread().isInterrupted();
-  }
-
-  /** Lets a thread that was interrupted clean up, and keeps its interrupt status. */
-  static <T> T despiteInterrupt(Supplier<T> cleanup) {
-    boolean interrupted = Thread.interrupted();
-    try {
-      return cleanup.get();
-    } finally {
-      if (interrupted) {
-        Thread.currentThread().interrupt();
-      }
-    }
   }
 
   /** A reading of both clocks. The monotonic one stops while the machine is suspended. */

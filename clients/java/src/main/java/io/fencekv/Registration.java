@@ -91,7 +91,7 @@ public final class Registration implements AutoCloseable {
   @Override
   public void close() {
     beginClose();
-    Platform.despiteInterrupt(this::awaitEnd);
+    Cleanup.run(this::awaitEnd);
   }
 
   Registration start(Tasks ofClient) {
@@ -342,7 +342,7 @@ public final class Registration implements AutoCloseable {
   }
 
   private boolean awaitEnd() {
-    while (patience() > 0 && !Platform.isInterrupted()) {
+    while (patience() > 0 && !Cleanup.isCanceled()) {
       if (platform.poll(ended, patience()) != null) {
         return ended.add(true); // for the next caller
       }

@@ -61,7 +61,9 @@ final class Sql {
       } catch (SQLException e) {
         // The first try may have failed only because the JVM was paused.
         boolean late = tries > 1 && clock.monotonic() - began > RETRY_FOR.toMillis();
-        if (late || tries == TRIES || !isTransient(e) || !pause(tries * 100L)) {
+        // A pool's error for an interrupt has no state.
+        boolean mayPass = Cleanup.postponeInterrupt() || isTransient(e);
+        if (late || tries == TRIES || !mayPass || !pause(tries * 100L)) {
           throw e;
         }
       }
@@ -135,14 +137,14 @@ final class Sql {
     return TRANSIENT.stream().anyMatch(state(e)::startsWith);
   }
 
-  /** Sleeps, and returns false if the thread is interrupted. */
+  /** Sleeps, and returns false if an interrupt ends the thread's work. */
   static boolean pause(long millis) {
     try {
       Thread.sleep(millis);
       return true;
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      return false;
+      return !Cleanup.isCanceled();
     }
   }
 }

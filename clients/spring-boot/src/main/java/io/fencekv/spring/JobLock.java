@@ -28,6 +28,7 @@ import org.apache.commons.logging.LogFactory;
 final class JobLock {
   private static final Log LOG = LogFactory.getLog(JobLock.class);
   private static final LockOptions BRIEF = LockOptions.defaults().withWait(Duration.ofSeconds(5));
+  private static final int WRITE_TRIES = 5;
 
   private final Fencekv client;
   private final Lease lease;
@@ -85,6 +86,35 @@ final class JobLock {
     try (Lease again = client.lock(key, BRIEF)) {
       revision = again.put(key, until.toString(), unchanged).revision();
     }
+  }
+
+  /** A shutdown interrupts a job at any moment, and the key must not stay reserved. */
+  private void writeDespiteInterrupts(Instant until) {
+    boolean interrupted = Thread.interrupted();
+    try {
+      for (int tries = 1; ; tries++) {
+        try {
+          write(until);
+          return;
+        } catch (FencekvException e) {
+          if (tries > 1 && isMismatch(e)) { // an earlier try has taken effect
+            return;
+          }
+          if (tries == WRITE_TRIES || !Thread.interrupted()) {
+            throw e;
+          }
+          interrupted = true;
+        }
+      }
+    } finally {
+      if (interrupted) {
+        Thread.currentThread().interrupt();
+      }
+    }
+  }
+
+  private static boolean isMismatch(FencekvException e) {
+    return e instanceof RefusedException refusal && refusal.code().equals("revision_mismatch");
   }
 
   /** Doesn't throw, because ShedLock unlocks in a finally block. */
@@ -150,18 +180,14 @@ final class JobLock {
 
     @Override
     public void unlock() {
-      boolean interrupted = Thread.interrupted(); // as at a shutdown
       try {
         if (expired.complete(false) && !fenced) {
-          write(atLeastUntil);
+          writeDespiteInterrupts(atLeastUntil);
         }
       } catch (FencekvException | IllegalStateException e) { // the client may be closed
         LOG.warn(key + " may stay locked until its lockAtMostFor is over: " + e.getMessage());
       } finally {
         release();
-        if (interrupted) {
-          Thread.currentThread().interrupt();
-        }
       }
     }
   }
