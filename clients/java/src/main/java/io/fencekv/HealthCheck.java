@@ -4,9 +4,10 @@ package io.fencekv;
  * Says whether your program works. Rollouts undo a change that makes it fail. It only reports, so
  * a sick program keeps its values and its cache, and still gets changes.
  *
- * <p>It is called every 5 seconds in a daemon thread, and calls never overlap. After 3 seconds a
- * call has failed, and its thread is interrupted. New values count as healthy once a call has
- * passed. After that, three failures in a row are a refusal, until two calls in a row pass.
+ * <p>It is called every 5 seconds in a new daemon thread, which inherits no thread locals. Calls
+ * never overlap. After 3 seconds a call has failed, and its thread is interrupted. New values count
+ * as healthy once a call has passed. After that, three failures in a row are a refusal, until two
+ * calls in a row pass.
  */
 @FunctionalInterface
 public interface HealthCheck {

@@ -15,13 +15,14 @@ final class HealthChecker {
   private final Platform platform;
   private final Tasks tasks;
   private final HealthCheck check; // or null
+  private volatile String warning; // about the options, or null. It waits for the program's logging
   private final Runnable call = this::callCheck;
   private final BlockingQueue<Boolean> news = new ArrayBlockingQueue<>(1);
   private volatile boolean stopped; // setting it allocates nothing
 
   // Of the latest call.
   private volatile long timeout;
-  private volatile Thread caller; // null once it has been interrupted
+  private volatile Thread caller; // null once it has returned or been interrupted
   private volatile String result; // null unless the state has yet to get it
   private volatile String logged; // the failure whose exception is in the log, or null
 
@@ -32,6 +33,7 @@ final class HealthChecker {
     this.platform = platform;
     this.tasks = tasks;
     this.check = options.check();
+    this.warning = options.findFlaw().orElse(null);
     this.lock = lock;
     this.state = new HealthState(options.within());
   }
@@ -86,6 +88,11 @@ final class HealthChecker {
       }
       platform.poll(news, pause);
     }
+    // An interrupt closes any channel in use, even a shared one. So a last call gets its time.
+    while (caller != null && platform.running() < timeout) {
+      Thread.interrupted();
+      platform.poll(news, timeout - platform.running());
+    }
     interruptCall();
   }
 
@@ -136,6 +143,7 @@ final class HealthChecker {
       failure = UNDESCRIBED;
     }
     // The other thread may be late, and a late pass must not count.
+    caller = null;
     result = platform.running() < timeout ? failure : HealthState.TIMED_OUT;
     try {
       news.offer(true);
@@ -146,6 +154,10 @@ final class HealthChecker {
 
   /** Returns the text for the report, which is empty for a pass. */
   private String findFailure() {
+    if (warning != null) {
+      Log.warn(warning);
+      warning = null;
+    }
     try {
       boolean healthy = check.isHealthy();
       logged = null;
@@ -156,6 +168,7 @@ final class HealthChecker {
     } catch (Throwable e) { // its message may quote a secret
       String failure = "the check threw " + e.getClass().getName() + "; see the program's log";
       if (!failure.equals(logged) && !isStopped()) {
+        Thread.interrupted(); // or a logger's channel would close
         Log.warn("the health check has failed: " + e);
         logged = failure;
       }

@@ -7,8 +7,8 @@ package io.fencekv;
 final class HealthState {
   static final long NEVER = Long.MAX_VALUE;
   static final String TIMED_OUT = "no result within 3s";
+  static final long DELAY = 1000; // a reload often returns before its values are in use
 
-  private static final long DELAY = 1000; // a reload often returns before its values are in use
   private static final long INTERVAL = 5000;
   private static final long TIMEOUT = 3000;
   private static final int FAILURES_TO_SICKEN = 3;
