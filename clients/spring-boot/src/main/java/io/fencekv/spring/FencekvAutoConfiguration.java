@@ -44,10 +44,10 @@ public final class FencekvAutoConfiguration {
   }
 
   @Bean
-  @Lazy(false) // an unknown group must fail the start
+  @Lazy(false) // an unknown group or bean must fail the start
   HealthGroup fencekvHealthGroup(
-      ConfigurableApplicationContext context, FencekvProperties settings) {
-    return new HealthGroup(context, settings.groupName());
+      ConfigurableApplicationContext context, FencekvProperties settings, LiveProperties live) {
+    return new HealthGroup(context, settings, live);
   }
 
   @Bean

@@ -36,7 +36,8 @@ import org.springframework.util.StringUtils;
  * @param strictCache Whether to refuse a cache that was written for none of the nodes in addr.
  * @param consumer What rollouts call this instance. By default, its host and process ID.
  * @param healthGroup Actuator's health group that tells rollouts whether this instance works.
- * @param healthyWithin How long that group may fail after the start or a change.
+ * @param healthBean Name of a HealthCheck bean that does so. With a group, both must pass.
+ * @param healthyWithin How long the health check may fail after the start or a change.
  * @param fencedLocks Locks that protect tables. A name that ends in a slash covers all below it.
  * @param dataSource Names of the pools' beans, whose connections carry the tokens of those locks.
  * @param strictFencing Whether executors pass on leases, and a gap in the fencing stops the start.
@@ -62,6 +63,7 @@ record FencekvProperties(
     @DefaultValue("false") Boolean strictCache,
     @DefaultValue("") String consumer,
     String healthGroup,
+    String healthBean,
     @DefaultValue("60s") Duration healthyWithin,
     @DefaultValue List<String> fencedLocks,
     @DefaultValue("dataSource") List<String> dataSource,
@@ -108,6 +110,14 @@ record FencekvProperties(
 
   Optional<String> groupName() {
     return given(healthGroup);
+  }
+
+  Optional<String> checkName() {
+    return given(healthBean);
+  }
+
+  boolean hasHealthCheck() {
+    return groupName().isPresent() || checkName().isPresent();
   }
 
   Optional<Path> cacheFolder() {

@@ -7,6 +7,9 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
+import java.util.concurrent.atomic.AtomicBoolean;
+import org.apache.commons.logging.Log;
+import org.apache.commons.logging.LogFactory;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.boot.availability.AvailabilityChangeEvent;
 import org.springframework.boot.availability.ReadinessState;
@@ -17,24 +20,34 @@ import org.springframework.context.event.ContextClosedEvent;
 import org.springframework.core.Ordered;
 import org.springframework.util.ClassUtils;
 
-/** Makes a health group of Actuator the health check of the imports, until a shutdown begins. */
+/** Makes a group of Actuator or a bean the health check of the imports, until a shutdown begins. */
 final class HealthGroup
     implements SmartInitializingSingleton, ApplicationListener<ApplicationEvent>, Ordered {
+  private static final Log LOG = LogFactory.getLog(HealthGroup.class);
   private static final Set<String> FAILING = Set.of("DOWN", "OUT_OF_SERVICE");
 
   private final ApplicationContext context;
-  private final Optional<String> name;
+  private final FencekvProperties settings;
+  private final LiveProperties live;
+  private final AtomicBoolean isInspected = new AtomicBoolean();
   private volatile List<ImportedLayers> checked = List.of();
 
-  HealthGroup(ApplicationContext context, Optional<String> name) {
+  HealthGroup(ApplicationContext context, FencekvProperties settings, LiveProperties live) {
     this.context = context;
-    this.name = name;
+    this.settings = settings;
+    this.live = live;
   }
 
   @Override
   public void afterSingletonsInstantiated() {
-    name.map(this::checkOf).ifPresent(check -> checked = ApplicationImports.of(context).stream()
-        .filter(layers -> layers.offerCheck(check)).toList());
+    if (!settings.hasHealthCheck()) {
+      return;
+    }
+    HealthCheck group = settings.groupName().map(this::checkOf).orElse(() -> true);
+    HealthCheck bean = settings.checkName().map(this::beanNamed).orElse(() -> true);
+    HealthCheck both = () -> group.isHealthy() && bean.isHealthy();
+    checked = ApplicationImports.of(context).stream()
+        .filter(layers -> layers.offerCheck(both)).toList();
   }
 
   @Override
@@ -56,6 +69,15 @@ final class HealthGroup
     return false;
   }
 
+  private HealthCheck beanNamed(String name) {
+    if (!context.containsBean(name) || !context.isTypeMatch(name, HealthCheck.class)) {
+      throw new IllegalStateException("fencekv.health-bean is \"" + name + "\", but the beans of "
+          + "the type io.fencekv.HealthCheck are only "
+          + List.of(context.getBeanNamesForType(HealthCheck.class)) + "\nName one, or declare it.");
+    }
+    return context.getBean(name, HealthCheck.class);
+  }
+
   private HealthCheck checkOf(String group) {
     Actuator actuator = findActuator().orElseThrow(() -> new IllegalStateException(
         "fencekv.health-group needs Actuator's health endpoint\nAdd spring-boot-starter-actuator, "
@@ -67,11 +89,26 @@ final class HealthGroup
     }
     return () -> {
       Reading reading = actuator.read(group);
+      if (!isInspected.getAndSet(true)) {
+        findFlaw(reading).ifPresent(flaw -> LOG.warn("the health group " + group + " " + flaw));
+      }
       if (FAILING.contains(reading.status())) {
         throw new UnhealthyException("the group " + group + " is " + reading.describe());
       }
       return true;
     };
+  }
+
+  /** Returns why the group would pass with any change. */
+  private Optional<String> findFlaw(Reading reading) {
+    if (reading == Reading.NO_MEMBERS) {
+      return Optional.of("has no indicators, so it passes with any change. Include some.");
+    }
+    if (!live.isUsed()) {
+      return Optional.of("checks only the values of the start or the last refresh, so it passes "
+          + "with any change. Let an indicator or fencekv.health-bean read LiveProperties.");
+    }
+    return Optional.empty();
   }
 
   private Optional<Actuator> findActuator() {

@@ -70,6 +70,9 @@ final class ImportLifecycle implements ApplicationListener<ApplicationEvent> {
     if (!used.groupName().equals(meant.groupName())) {
       throw setTooLate("fencekv.health-group", layers);
     }
+    if (!used.checkName().equals(meant.checkName())) {
+      throw setTooLate("fencekv.health-bean", layers);
+    }
     if (!used.healthyWithin().equals(meant.healthyWithin())) {
       throw setTooLate("fencekv.healthy-within", layers);
     }

@@ -144,13 +144,14 @@ final class ImportedLayers {
 
   private ConfigOptions withHealth(ConfigOptions options) {
     FencekvProperties settings = location.settings();
-    return settings.groupName().isEmpty() ? options
+    return !settings.hasHealthCheck() ? options
         : options.withHealth(this::isHealthy).withHealthyWithin(settings.healthyWithin());
   }
 
   private boolean isHealthy() throws Exception {
     if (check.get() == null) { // a test of one slice of the application must still start
-      throw new UnhealthyException("fencekv.health-group needs the starter's auto-configuration");
+      String name = location.settings().groupName().isPresent() ? "health-group" : "health-bean";
+      throw new UnhealthyException("fencekv." + name + " needs the starter's auto-configuration");
     }
     return check.get().isHealthy();
   }

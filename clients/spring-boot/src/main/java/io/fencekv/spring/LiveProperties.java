@@ -49,6 +49,11 @@ public final class LiveProperties {
     return () -> type.cast(values.get(type));
   }
 
+  /** Reports whether anybody has asked for live values. */
+  boolean isUsed() {
+    return !values.isEmpty();
+  }
+
   /** Replaces all values at once, or throws and keeps them. */
   private void replace(ImportedLayers layers, Map<String, Object> properties) {
     lock.lock();
