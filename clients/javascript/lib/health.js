@@ -10,6 +10,7 @@ const HEALTH_TIMEOUT_MS = 3000;
 
 const FAILURES_TO_SICKEN = 3;
 const PASSES_TO_HEAL = 2;
+const FAILURES_TO_WARN = 3; // in total, with the same values
 
 /**
  * @typedef {"changing" | "unproven" | "well" | "sick"} HealthPhase What the checks have shown about
@@ -27,6 +28,8 @@ export class HealthState {
   /** @type {HealthCall} */
   call = "none";
   failure = ""; // of the last check. It stays the same while the program is sick
+  warning = ""; // a failure that rollouts see although the program is not sick
+  #failures = 0; // while it was well with these values
   #withinMs; // how long the phase unproven may last
   #streak = 0; // results in a row that speak against the phase
   #isStopped = false; // a shutdown has begun, so no further check counts
@@ -42,6 +45,7 @@ export class HealthState {
   // Notes that the program is about to use other values.
   change() {
     this.#enter("changing");
+    this.#failures = 0;
     this.#closeCheck();
   }
 
@@ -109,10 +113,19 @@ export class HealthState {
     this.#closeCheck();
     const passed = failure === "";
     if (this.phase !== "sick") this.failure = failure;
+    if (!passed) this.#noteFailure(failure);
     if (this.phase === "unproven" && passed) this.#enter("well");
     else if (this.phase === "well" && !passed) this.#extendStreak(FAILURES_TO_SICKEN, "sick");
     else if (this.phase === "sick" && passed) this.#extendStreak(PASSES_TO_HEAL, "well");
     else this.#streak = 0;
+  }
+
+  /** Warns at most once before the first pass, and once after it. @param {string} failure */
+  #noteFailure(failure) {
+    if (this.phase === "unproven") this.warning ||= failure;
+    if (this.phase !== "well") return;
+    this.#failures++;
+    if (this.#failures === FAILURES_TO_WARN) this.warning = failure;
   }
 
   /** @param {number} enough @param {HealthPhase} next */
@@ -124,6 +137,7 @@ export class HealthState {
   /** @param {HealthPhase} phase */
   #enter(phase) {
     this.phase = phase;
+    this.warning = "";
     this.#streak = 0;
   }
 

@@ -51,7 +51,7 @@ function warningOfUnfinished(health) {
 export class HealthCheck {
   #health;
   #state;
-  #onPhase;
+  #onNews;
   #forgetSigterm;
   /** @type {AbortController | undefined} of the call whose result will count */
   #call;
@@ -60,17 +60,21 @@ export class HealthCheck {
 
   /**
    * @param {HealthOptions} options
-   * @param {() => void} onPhase is called when a result or the time has changed the phase
+   * @param {() => void} onNews is called when a result or the time has changed phase or warning
    */
-  constructor({ health, withinMs }, onPhase) {
+  constructor({ health, withinMs }, onNews) {
     this.#health = health;
     this.#state = new HealthState(withinMs);
-    this.#onPhase = onPhase;
+    this.#onNews = onNews;
     this.#forgetSigterm = onSigterm(() => this.stop());
   }
 
   get failure() {
     return this.#state.failure;
+  }
+
+  get warning() {
+    return this.#state.warning;
   }
 
   /**
@@ -96,11 +100,11 @@ export class HealthCheck {
     this.#handle(() => this.#state.stop());
   }
 
-  /** Handles a result or a timer, and reports a new phase. @param {() => void} event */
+  /** Handles a result or a timer, and reports what is new. @param {() => void} event */
   #handleAndReport(event) {
-    const before = this.#state.phase;
+    const { phase, warning } = this.#state;
     this.#handle(event);
-    if (this.#state.phase !== before) this.#onPhase();
+    if (this.#state.phase !== phase || this.#state.warning !== warning) this.#onNews();
   }
 
   /** Applies an event, sets the timer, and aborts and begins calls. @param {() => void} event */

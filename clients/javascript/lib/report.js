@@ -69,7 +69,9 @@ export class Reporter {
     if (isSick) report.reason = SICK_PREFIX + this.mask?.hide(this.#check.failure);
     // Only here is it known whether the program has got over its failure.
     const failed = firstFailure(isSameStore ? this.#report.failed : undefined, state, revision);
-    return { ...report, failed, hasCheck: true, sick: isSick || undefined };
+    const warning = said === "healthy" && this.#check.warning;
+    const checkFailure = (warning && this.mask?.hide(warning)) || undefined;
+    return { ...report, failed, hasCheck: true, sick: isSick || undefined, checkFailure };
   }
 
   /** Stores a report in the background, and returns true, unless it says nothing new. */

@@ -69,7 +69,7 @@ func TestPython(t *testing.T) {
 
 func TestJavaScript(t *testing.T) {
 	command := javaScriptAdapter(t, "../../../clients/javascript/fencekv.js")
-	runProgram(t, command[0], command[1:]...)
+	runProgram(t, command[0], command[1:]...).runCheckFailureCases(t)
 }
 
 // The console loads the client as one file. With -short, this has only the cases of single calls.

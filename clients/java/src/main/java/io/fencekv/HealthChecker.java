@@ -15,7 +15,7 @@ final class HealthChecker {
   private final Platform platform;
   private final Tasks tasks;
   private final HealthCheck check; // or null
-  private volatile String warning; // about the options, or null. It waits for the program's logging
+  private volatile String flaw; // of the options, or null. It waits for the program's logging
   private final Runnable call = this::callCheck;
   private final BlockingQueue<Boolean> news = new ArrayBlockingQueue<>(1);
   private volatile boolean stopped; // setting it allocates nothing
@@ -33,7 +33,7 @@ final class HealthChecker {
     this.platform = platform;
     this.tasks = tasks;
     this.check = options.check();
-    this.warning = options.findFlaw().orElse(null);
+    this.flaw = options.findFlaw().orElse(null);
     this.lock = lock;
     this.state = new HealthState(options.within());
   }
@@ -73,6 +73,11 @@ final class HealthChecker {
   /** Returns why the program is sick. The caller holds the lock. */
   String failure() {
     return state.failure();
+  }
+
+  /** Returns a failure that has not made the program sick, or "". The caller holds the lock. */
+  String warning() {
+    return state.warning();
   }
 
   private void keepChecking(Runnable afterStep) {
@@ -154,9 +159,9 @@ final class HealthChecker {
 
   /** Returns the text for the report, which is empty for a pass. */
   private String findFailure() {
-    if (warning != null) {
-      Log.warn(warning);
-      warning = null;
+    if (flaw != null) {
+      Log.warn(flaw);
+      flaw = null;
     }
     try {
       boolean healthy = check.isHealthy();

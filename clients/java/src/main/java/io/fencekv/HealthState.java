@@ -13,6 +13,7 @@ final class HealthState {
   private static final long TIMEOUT = 3000;
   private static final int FAILURES_TO_SICKEN = 3;
   private static final int PASSES_TO_HEAL = 2;
+  private static final int FAILURES_TO_WARN = 3; // in total, with the same values
 
   /** What the checks have shown about the values that a program has. */
   enum Phase {
@@ -35,6 +36,8 @@ final class HealthState {
   private Phase phase = Phase.CHANGING;
   private int streak; // results in a row that speak against the phase
   private String failure = ""; // of the last check. It stays the same while the program is sick
+  private String warning = ""; // a failure that rollouts see although the program is not sick
+  private long failures; // while it was well with these values
   private boolean stopped; // a shutdown has begun, so no further check counts
 
   private CallState call = CallState.NONE;
@@ -56,6 +59,10 @@ final class HealthState {
     return failure;
   }
 
+  String warning() {
+    return warning;
+  }
+
   long timeout() {
     return timeout;
   }
@@ -63,6 +70,7 @@ final class HealthState {
   /** Notes that the program is about to use other values. */
   void change() {
     enter(Phase.CHANGING);
+    failures = 0;
     closeCheck();
   }
 
@@ -131,6 +139,9 @@ final class HealthState {
     if (phase != Phase.SICK) {
       failure = result;
     }
+    if (!passed) {
+      noteFailure(result);
+    }
     if (phase == Phase.UNPROVEN && passed) {
       enter(Phase.WELL);
     } else if (phase == Phase.WELL && !passed) {
@@ -139,6 +150,18 @@ final class HealthState {
       extendStreak(PASSES_TO_HEAL, Phase.WELL);
     } else {
       streak = 0;
+    }
+  }
+
+  /** Warns at most once before the first pass, and once after it. */
+  private void noteFailure(String result) {
+    if (phase == Phase.UNPROVEN && warning.isEmpty()) {
+      warning = result;
+    } else if (phase == Phase.WELL) {
+      failures++;
+      if (failures == FAILURES_TO_WARN) {
+        warning = result;
+      }
     }
   }
 
@@ -151,6 +174,7 @@ final class HealthState {
 
   private void enter(Phase next) {
     phase = next;
+    warning = "";
     streak = 0;
   }
 

@@ -21,6 +21,7 @@ final class Reporter {
   private final ReentrantLock lock = new ReentrantLock(); // guards the rest
   private Statement said; // null before the first
   private HealthState.Phase publishedPhase;
+  private String publishedWarning;
   private String store;
   private long failed; // the first revision that was refused since it was healthy
   private Map<String, Object> report;
@@ -54,7 +55,7 @@ final class Reporter {
   /** Starts the thread of the health check. Its calls begin once the program says healthy. */
   void startChecker() {
     checker.start(() -> {
-      if (said != null && checker.phase() != publishedPhase) {
+      if (said != null && hasCheckerNews()) {
         publish();
       }
     });
@@ -118,6 +119,10 @@ final class Reporter {
     }
   }
 
+  private boolean hasCheckerNews() {
+    return checker.phase() != publishedPhase || !checker.warning().equals(publishedWarning);
+  }
+
   /** Makes the newest report. Returns null if there was nothing to write. */
   private Registration publish() {
     HealthState.Phase phase = checker.phase();
@@ -131,12 +136,14 @@ final class Reporter {
     }
     fields.putAll(Map.of("state", state, "revision", revision, "held", said.held(), "sick", sick,
         "reason", sick ? "fails its health check: " + checker.failure() : said.reason()));
+    fields.put("checkFailure", said.isHealthy() ? checker.warning() : "");
     if (healthy) {
       fields.putAll(Map.of("running", revision, "runningHeld", said.held()));
     }
     Registration updated = update(fields, healthy);
     store = said.position().storeId();
     publishedPhase = phase;
+    publishedWarning = checker.warning();
     return updated;
   }
 
