@@ -7,6 +7,9 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
 import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
+import java.util.concurrent.TimeUnit;
 import javax.sql.DataSource;
 import net.javacrumbs.shedlock.core.ClockProvider;
 import net.javacrumbs.shedlock.core.LockConfiguration;
@@ -67,6 +70,19 @@ final class Locks extends Cases {
       held.unlock();
       expect(true, Thread.interrupted());
       expect(true, runs(name));
+    }
+  }
+
+  public void unlocksDespiteAnInterruptInTheMiddle() {
+    Thread job = Thread.currentThread();
+    for (int micros = 100; micros < 4000; micros += 200) {
+      SimpleLock held = lock("interrupted", HOUR, Duration.ZERO).orElseThrow();
+      Executor later = CompletableFuture.delayedExecutor(micros, TimeUnit.MICROSECONDS);
+      CompletableFuture<Void> interrupt = CompletableFuture.runAsync(job::interrupt, later);
+      held.unlock();
+      interrupt.join();
+      expect(true, Thread.interrupted());
+      expect(true, runs("interrupted"));
     }
   }
 
