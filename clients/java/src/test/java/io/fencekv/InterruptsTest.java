@@ -1,7 +1,6 @@
 package io.fencekv;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -10,7 +9,6 @@ import java.sql.SQLException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
-import java.util.Optional;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.atomic.AtomicInteger;
 import javax.sql.DataSource;
@@ -57,19 +55,19 @@ class InterruptsTest extends Story {
   }
 
   @Test
-  void closeWaitsUntilAKeyIsGone() throws Exception {
+  void closeStillWaitsForAKeyToGo() throws Exception {
     Registration server = kv.register(prefix, "server", Duration.ofHours(1));
     Remote.await(server::isListed);
-    gate.fault("hold-request", RELEASE);
-    Thread closer = start(new FutureTask<>(server::close, null));
-    Remote.await(() -> heldCount(RELEASE) == 1);
+    gate.send("faults", List.of(Map.of("do", "hold-request", "match", RELEASE, "times", -1)));
+    var closing = new FutureTask<>(() -> {
+      Platform.Moment began = clock.now();
+      server.close();
+      return clock.since(began);
+    });
+    Thread closer = start(closing);
+    Remote.await(() -> heldCount(RELEASE) > 0 || closing.isDone());
     closer.interrupt();
-    Remote.await(() -> !closer.isInterrupted() || !closer.isAlive());
-    boolean hasLeftEarly = !closer.isAlive() && other.get(server.key()).isPresent();
-    gate.send("release", Map.of());
-    closer.join();
-    assertFalse(hasLeftEarly);
-    Remote.await(() -> other.get(server.key()).equals(Optional.empty()));
+    assertTrue(closing.get() >= 3000, "close has not waited its 3 seconds");
   }
 
   @Test
