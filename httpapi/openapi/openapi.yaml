@@ -4202,7 +4202,7 @@ components:
             untested: {$ref: '#/components/schemas/Untested'}
             cures:
               type: boolean
-              description: The rollout is stuck, and a service that was sick before works only with its change.
+              description: The rollout is stuck, and a service that was sick before has passed only with its change.
             sickServices:
               type: array
               items: {$ref: '#/components/schemas/SickService'}

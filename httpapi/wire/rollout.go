@@ -233,7 +233,7 @@ type RolloutStatus struct {
 	// Untested is nil if a consumer fails and the unfinished rollout is to blame, or if the node is older than 0.10.0.
 	Untested *Untested `json:"untested,omitempty"`
 
-	// Cures says that the rollout is stuck, and that a service which was sick before works only with its change.
+	// Cures says that the rollout is stuck, and that a service which was sick before has passed only with its change.
 	Cures bool `json:"cures,omitempty"`
 
 	SickServices []SickService `json:"sickServices,omitempty"` // that follow the prefix, by name; at most 10

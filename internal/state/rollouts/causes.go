@@ -128,8 +128,19 @@ func (c *cause) sortedSuspects() []suspect {
 	return slices.SortedFunc(maps.Values(c.suspects), func(a, b suspect) int { return strings.Compare(a.key, b.key) })
 }
 
+func (c *cause) failures() (all []*failure) {
+	for _, r := range c.rows {
+		all = append(all, r.failure)
+	}
+	return append(all, c.others...)
+}
+
 // advise names the changes of a cause, and says how to undo them.
 func (f *Fleet) advise(c *cause) {
+	isAmbiguous := len(changesOf(c.sortedSuspects(), false)) > 1
+	if c.NoUndo == whySameKeys {
+		f.addUnproven(c)
+	}
 	suspects := c.sortedSuspects()
 	changes := changesOf(suspects, c.Found)
 	c.Prefix, c.Suspects = c.rows[0].scope.prefix, firstOf(changes, maxSuspects)
@@ -137,7 +148,7 @@ func (f *Fleet) advise(c *cause) {
 		c.NoUndo = fmt.Sprintf(whyRestored, f.restoredAfter(0))
 	}
 	if !c.Found {
-		if len(changes) > 1 {
+		if isAmbiguous {
 			c.NoUndo = fmt.Sprintf(whyAmbiguous, len(changes))
 		}
 		return
@@ -146,12 +157,21 @@ func (f *Fleet) advise(c *cause) {
 	for _, s := range suspects {
 		for _, r := range f.unfinishedAround(s.layer) {
 			if strings.HasPrefix(s.key, r.prefix) && r.Previous != 0 && r.Previous < s.value.Revision && s.value.Revision <= r.Revision {
-				c.Rollout = &wire.RolloutRef{Prefix: r.prefix, Phase: r.Phase, Revision: r.Revision}
+				f.adviseRollout(c, r)
 				return
 			}
 		}
 	}
 	c.Undo, c.NoUndo = f.planUndo(c)
+}
+
+// adviseRollout is for a cause whose change is that of an unfinished rollout.
+func (f *Fleet) adviseRollout(c *cause, r *rollout) {
+	if slices.ContainsFunc(c.failures(), func(x *failure) bool { return !f.isSparedByCure(x, r) }) {
+		c.Rollout = &wire.RolloutRef{Prefix: r.prefix, Phase: r.Phase, Revision: r.Revision}
+		return
+	}
+	c.NoUndo = whyCure
 }
 
 // changesOf returns the changes that have written some suspects, the oldest first. With toUndo, it returns all

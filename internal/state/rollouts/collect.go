@@ -18,6 +18,7 @@ type scope struct {
 	older map[*service][]*comparison // results of olderCauses
 	stops map[*service]*serviceStops // results of stopsOf
 	works func() bool                // some consumer works with the keys under the prefix
+	stage *wire.StageProgress        // result of progress
 }
 
 func (f *Fleet) newScope(prefix string) *scope {
@@ -33,6 +34,9 @@ func (f *Fleet) newScope(prefix string) *scope {
 	})
 	return sc
 }
+
+// unfinished returns the rollout of the scope, which must have one.
+func (sc *scope) unfinished() *rollout { return &rollout{sc.rollout, sc.prefix} }
 
 // judged is an instance with its verdict for one prefix.
 type judged struct {
@@ -163,9 +167,10 @@ func (sc *scope) lacksHeld(p *process, prefixes []string) bool {
 // relate adds what a failure has to do with the unfinished rollout, and returns f.
 func (sc *scope) relate(f *failureFacts, prefixes []string) *failureFacts {
 	x, r := f.failure, sc.rollout
+	f.cured = sc.isSparedByCure(x, sc.unfinished())
 	if r.Changes == 0 { // the pipeline only watches the keys as they are
 		f.hasChange = x.last.said == nil || !sc.anyChanges(prefixes, func(c *changes) bool { return c.since(x.latest.revision) })
-		f.beganWithChange = true
+		f.beganWithChange = !x.isSickness() || x.began.has(sc.writeOf(sc.unfinished())) // or a broken machine would fail each run
 		return f
 	}
 	found := sc.examine(x)

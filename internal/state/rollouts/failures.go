@@ -29,6 +29,9 @@ type failure struct {
 	finding *finding // result of Fleet.examine
 }
 
+// isSickness reports whether only health checks have failed.
+func (x *failure) isSickness() bool { return x.reported && !x.rejected && x.crashes == 0 }
+
 // probation returns how long a process must live to show that it doesn't have this failure.
 func (x *failure) probation() time.Duration {
 	return min(max(3*x.longest, minProbation), maxCrashInterval).Round(10 * time.Second)

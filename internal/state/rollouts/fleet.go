@@ -24,6 +24,7 @@ type Fleet struct {
 	comparisons map[string]*comparison
 	vouched     map[string]version
 	records     map[recordAt]*Record
+	cures       map[serviceChange]*cureFacts
 }
 
 // instance is a consumer across its restarts.
@@ -55,6 +56,7 @@ type service struct {
 	crashing          *version                  // the oldest with which a late failure has begun that is not over; may be nil
 	survived          map[time.Duration]version // results of Fleet.survived
 	everHealthy       []version                 // result of Fleet.everHealthy
+	proven            *version                  // result of Fleet.provenFor
 	failsSinceRestore func() bool               // see Fleet.failsSinceRestore; nil until all failures are collected
 }
 
@@ -69,7 +71,7 @@ func collectFrom(s *fsm.State, now time.Time, entries iter.Seq[*fsm.Entry]) *Fle
 	f := &Fleet{
 		s: s, nowMs: now.UnixMilli(), past: past{s: s, layers: map[string]*layerPast{}},
 		changes: map[string]*changes{}, rollouts: map[string][]*rollout{}, comparisons: map[string]*comparison{},
-		vouched: map[string]version{}, records: map[recordAt]*Record{},
+		vouched: map[string]version{}, records: map[recordAt]*Record{}, cures: map[serviceChange]*cureFacts{},
 	}
 	var processes []*process
 	for e := range entries {

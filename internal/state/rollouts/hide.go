@@ -27,8 +27,8 @@ func (mayRead viewer) hideInRollout(r *wire.Rollout) {
 // to run a change that it has never had.
 func (mayRead viewer) hideInRow(r *row) wire.Consumer {
 	c, p := r.describe(), r.process
-	if c.Reason != "" && !mayRead(p.entry.Key) {
-		c.Reason, c.Partial = "", true
+	if c.Reason+c.CheckFailure != "" && !mayRead(p.entry.Key) {
+		c.Reason, c.CheckFailure, c.Partial = "", "", true
 	}
 	isHidden := func(layer string) bool { return !mayRead.mayReadAll(layer) }
 	if !slices.ContainsFunc(p.layers, isHidden) {
@@ -43,6 +43,15 @@ func (mayRead viewer) hideInRow(r *row) wire.Consumer {
 	c.Held, c.RunningHeld = keep(p.version().held), keep(p.lastHealthy().held)
 	c.Tried, c.Partial = nil, true
 	return c
+}
+
+// hideInFlapping returns nil if there are no rows.
+func (mayRead viewer) hideInFlapping(rows []*row) *wire.Flapping {
+	if len(rows) == 0 {
+		return nil
+	}
+	first := mayRead.hideInRow(slices.MinFunc(rows, compareRows))
+	return &wire.Flapping{Consumers: int64(len(rows)), Name: first.Name, CheckFailure: first.CheckFailure}
 }
 
 // hideInCauses shows a cause whole if the viewer may read all its suspects. Other layers of its consumers don't matter.

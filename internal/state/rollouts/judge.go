@@ -46,6 +46,7 @@ type failureFacts struct {
 	beganWithChange bool // the first had it, or it has replaced all that the first failed for
 	otherSuspects   bool // there are suspects, and the change is none of them
 	explained       bool // an older change that it still has makes its service fail
+	cured           bool // it is only a sickness, and the change has cured its service
 }
 
 // verdict is the judgement of one instance.
@@ -54,6 +55,7 @@ type verdict struct {
 	failure   *failure // why it has refused or is lost
 	down      bool     // it doesn't stay up, so it can't be a canary
 	unrelated bool     // it fails, or may still do so, and the unfinished rollout is not to blame
+	spared    bool     // it fails, and is unrelated only because the change is a cure
 	untouched bool     // it is trying other keys than those of that rollout
 	standIn   bool     // it is in a crash loop, and may be a canary all the same
 }
@@ -75,6 +77,7 @@ func judge(f *facts) verdict {
 		v.failure = f.open.failure
 	}
 	v.unrelated = f.rollout && v.state != wire.ConsumerHealthy && f.isKnownToFail() && !f.open.blamesRollout()
+	v.spared = v.unrelated && v.fails() && f.open.followsChange()
 	v.untouched = f.untouched && v.state == wire.ConsumerTrying
 	if f.blindPipeline && (v.untouched || v.unrelated && v.fails() && (f.end != running || !f.open.hasChange)) {
 		v.state = ""
@@ -140,6 +143,9 @@ func (x *failureFacts) mayBeMeant() bool {
 	return x.crashes > 1 && x.late && !x.reported && !x.suspected
 }
 
-func (x *failureFacts) blamesRollout() bool {
+func (x *failureFacts) blamesRollout() bool { return x.followsChange() && !x.cured }
+
+// followsChange reports whether the rollout's change is the likely cause.
+func (x *failureFacts) followsChange() bool {
 	return x.hasChange && x.beganWithChange && !x.otherSuspects && !x.explained
 }

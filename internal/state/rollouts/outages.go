@@ -2,6 +2,7 @@ package rollouts
 
 import (
 	"slices"
+	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -63,6 +64,37 @@ func (c *cohort) isAllSick() bool { return c.sick && len(c.admitted)+len(c.queue
 func (c *cohort) needsSickCanary() bool {
 	return len(c.admitted) > 0 && !c.failing && len(c.queue) > 0 && c.queue[0].Sick &&
 		!slices.ContainsFunc(c.admitted, (*process).checksItself) && !slices.ContainsFunc(c.queue, (*process).showsServiceWorks)
+}
+
+// healingTime is more than the time between the first and the last recovery after an outage. A new process passes at
+// once, and a sick one needs two checks.
+const healingTime = 20 * time.Second
+
+// hasBrokenMachines reports whether a canary has stayed sick, although its service works without the change. The
+// other sick instances will then stay sick too, and trying one after another would take a minute each. While an outage
+// ends, the service only looks like that, and its sick instances are about to be healthy with the old values.
+func (sc *scope) hasBrokenMachines(c *cohort) bool {
+	if !c.sick || !sc.collectCure(c.service, sc.rollout.Revision).oldWork {
+		return false
+	}
+	isSteady := func(p *process) bool { return p.hasPassedSince(sc.nowMs - healingTime.Milliseconds()) }
+	return slices.ContainsFunc(c.queue, isSteady) || slices.ContainsFunc(c.admitted, isSteady)
+}
+
+// hasPassedSince reports whether it has been passing its health check since a time, or longer.
+func (p *process) hasPassedSince(sinceMs int64) bool {
+	if !p.showsServiceWorks() {
+		return false
+	}
+	for v, r := range p.history(anyValue) {
+		if r.Running == 0 || r.Failed != 0 {
+			return false
+		}
+		if v.WallMs <= sinceMs {
+			return true
+		}
+	}
+	return p.hasLostReports() && p.startMs <= sinceMs
 }
 
 func (p *process) checksItself() bool { return p.HasCheck && !p.OnlyForks }

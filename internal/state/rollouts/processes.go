@@ -143,12 +143,25 @@ func (p *process) isUncured() bool {
 	if p.State != wire.ConsumerTrying || p.Failed == 0 || !p.HasCheck {
 		return p.Sick
 	}
+	checkFails := false
 	for r := range p.reports(anyValue) {
 		if r.State != wire.ConsumerTrying {
 			return r.Sick
 		}
+		checkFails = checkFails || r.CheckFailure != ""
 	}
-	return false
+	return checkFails // the reports of failed checks have pushed the sickness out of the history
+}
+
+// isPassing reports whether it runs, and its latest health check is known to have passed. It may be trying newer keys.
+func (p *process) isPassing() bool {
+	switch {
+	case p.end != running || !p.checksItself():
+		return false
+	case p.State == wire.ConsumerTrying:
+		return p.Running != 0 && p.Failed == 0 && p.CheckFailure == ""
+	}
+	return p.State == wire.ConsumerHealthy
 }
 
 // rejectsKeys reports whether its latest refusal has another reason than its health check.
@@ -167,6 +180,29 @@ func (p *process) hasStoppedUnproven() bool {
 // hasEndedSince reports whether the store has noticed its end at a revision or later.
 func (p *process) hasEndedSince(revision uint64) bool {
 	return p.end != running && p.entry.Now.Revision >= revision
+}
+
+// ranSince reports whether it was running at a revision, or later.
+func (p *process) ranSince(revision uint64) bool {
+	return p.end == running || p.hasEndedSince(revision)
+}
+
+// hasLostReports reports whether the store has forgotten its first reports.
+func (p *process) hasLostReports() bool { return oldestValue(p.entry).Version > 1 }
+
+// advancedAtMs returns when it last reported another state or other keys. A report of a failed check is neither.
+func (p *process) advancedAtMs() int64 {
+	atMs := p.entry.Now.WallMs
+	if p.CheckFailure == "" || p.end != running {
+		return atMs
+	}
+	for v, r := range p.history(anyValue) {
+		if r.State != p.State || r.Revision != p.Revision || !slices.Equal(r.Held, p.Held) {
+			break
+		}
+		atMs = v.WallMs
+	}
+	return atMs
 }
 
 // isAbsent reports whether another process may have taken its place.
@@ -213,6 +249,17 @@ func anyValue(*fsm.Value) bool { return true }
 // reports yields those of its kept reports whose values are wanted, the newest first.
 func (p *process) reports(wanted func(*fsm.Value) bool) iter.Seq[*wire.ConsumerReport] {
 	return func(yield func(*wire.ConsumerReport) bool) {
+		for _, r := range p.history(wanted) {
+			if !yield(r) {
+				return
+			}
+		}
+	}
+}
+
+// history is like reports, and also yields the value that holds each one.
+func (p *process) history(wanted func(*fsm.Value) bool) iter.Seq2[*fsm.Value, *wire.ConsumerReport] {
+	return func(yield func(*fsm.Value, *wire.ConsumerReport) bool) {
 		for _, v := range append([]*fsm.Value{p.entry.Now}, p.entry.Earlier...) {
 			if v.Deleted || !wanted(v) {
 				continue
@@ -224,7 +271,7 @@ func (p *process) reports(wanted func(*fsm.Value) bool) iter.Seq[*wire.ConsumerR
 					continue
 				}
 			}
-			if !yield(r) {
+			if !yield(v, r) {
 				return
 			}
 		}

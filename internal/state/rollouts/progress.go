@@ -24,7 +24,12 @@ type cohort struct {
 	sick     bool       // one that runs has tried the change, and still fails its health check
 	healthy  int        // how many of the admitted ones are healthy with the change
 	working  bool       // one passes its health check with the change
+
+	brokenMachines bool // see scope.hasBrokenMachines
 }
+
+// isPassedBy reports whether a waiting process is admitted without counting towards the size of the stage.
+func (c *cohort) isPassedBy(p *process) bool { return c.brokenMachines && p.isUncured() }
 
 // indexOf returns the place of p in the queue, or -1. p may be nil.
 func (c *cohort) indexOf(p *process) int {
@@ -43,8 +48,14 @@ func (f *Fleet) Progress(prefix string) *wire.StageProgress {
 	return sc.progress(sc.judgeAll(f.instances))
 }
 
-// progress overwrites all.
 func (sc *scope) progress(all []judged) *wire.StageProgress {
+	if sc.stage == nil {
+		sc.stage = sc.findProgress(all)
+	}
+	return sc.stage
+}
+
+func (sc *scope) findProgress(all []judged) *wire.StageProgress {
 	prefix := sc.prefix
 	p := &wire.StageProgress{Obstacle: findObstacle(sc.s, prefix, all), Retained: hasRetention(sc.s, prefix), Trials: newTrials(sc.s)}
 	if sc.s.Level() >= fsm.Level5 {
@@ -67,7 +78,7 @@ func (sc *scope) progress(all []judged) *wire.StageProgress {
 		p.Failure = "the store has not kept the previous values, which the other consumers need: " + err.Error()
 		return p
 	}
-	consumers := consumersOf(sc.s, sc.rollout.Revision, changes, all)
+	consumers := consumersOf(sc.s, sc.rollout.Revision, changes, slices.Clone(all))
 	sc.addSurvivors(p, consumers)
 	sc.addAudience(p, consumers)
 	places := sc.findPlaces(p, consumers)
@@ -75,7 +86,12 @@ func (sc *scope) progress(all []judged) *wire.StageProgress {
 	if p.Failure != "" {
 		return p
 	}
-	sc.fillStage(p, places, cohorts)
+	p.AwaitCorrection = sc.countAwaiting(consumers, cohorts)
+	if sc.hasRelapse(consumers) {
+		p.Untested = true
+	} else {
+		sc.fillStage(p, places, cohorts)
+	}
 	if p.Untested && !sc.rollout.KnowsUnrelated { // that pipeline would open the next stage
 		p.Failure = "the consumers that had the change have failed"
 	}
@@ -166,6 +182,7 @@ func (sc *scope) countStage(p *wire.StageProgress, consumers []judged, places []
 			p.Untested = true
 		}
 		slices.SortFunc(c.queue, byAge)
+		c.brokenMachines = sc.hasBrokenMachines(c)
 		p.Consumers += int64(len(c.admitted) + len(c.queue))
 	}
 	return cohorts
@@ -217,18 +234,24 @@ func (st *Stages) fill(p *wire.StageProgress, cohorts []*cohort) {
 	}
 	through := map[string]uint64{}
 	maps.Copy(through, st.Services)
+	counted := p.Admitted
 	admit := func(c *cohort) {
-		through[c.id] = c.queue[0].entry.CreateRevision
-		c.admitted, c.queue = append(c.admitted, c.queue[0]), c.queue[1:]
+		next := c.queue[0]
+		through[c.id], c.queue = next.entry.CreateRevision, c.queue[1:]
 		p.More++
+		if !c.isPassedBy(next) {
+			c.admitted = append(c.admitted, next)
+			counted++
+		}
 	}
+	candidates := p.Consumers - countPassedBy(cohorts)
 	for _, c := range cohorts {
-		if spread && lacksCanary(c) {
+		for spread && lacksCanary(c) {
 			admit(c)
 		}
 	}
-	size, _ := StageSize(open[len(open)-1], p.Consumers) // the pipeline has checked it
-	for p.Admitted+p.More < min(size-p.Vacant, p.Consumers) {
+	size, _ := StageSize(open[len(open)-1], candidates) // the pipeline has checked it
+	for counted < min(size-p.Vacant, candidates) {
 		admit(nextCohort(cohorts, spread))
 	}
 	byService := slices.Contains(st.Sizes, wire.StageEach) // otherwise consumers can only be admitted in order of age
@@ -250,6 +273,17 @@ func (st *Stages) fill(p *wire.StageProgress, cohorts []*cohort) {
 			p.NoCanaryFor = min(cmp.Or(p.NoCanaryFor, c.queue[0].Name), c.queue[0].Name)
 		}
 	}
+}
+
+func countPassedBy(cohorts []*cohort) (n int64) {
+	for _, c := range cohorts {
+		for _, p := range c.queue {
+			if c.isPassedBy(p) {
+				n++
+			}
+		}
+	}
+	return n
 }
 
 // nextCohort returns the service with the oldest consumer that waits. With spread, the service goes first

@@ -30,7 +30,7 @@ const services = `put cfg/all/a=v cfg/web/a=v cfg/api/a=v cfg/job/a=v cfg/db/a=v
 service web cfg/all/ cfg/web/ --keeps-lease
 service old cfg/web/ --as=web
 service api cfg/all/ cfg/api/
-service job cfg/job/ --keeps-lease
+service job cfg/job/ --keeps-lease {"hasCheck":true}
 service stray cfg/stray/ --as=web {"prefixes":["cfg/web/"]}
 service blind cfg/all/ cfg/db/ --reads=cfg/db/
 backup
@@ -150,7 +150,7 @@ func (h *randomHistory) step(n int) string {
 		return h.pick("stop", "stop", "stop", "kill", "kill", "exit", "crash", "fail") + " " + name
 	}
 	h.running[name] = true
-	return h.pick("healthy", "healthy", "healthy", "healthy", "healthy", "trying", "refused") + " " + name
+	return h.pick("healthy", "healthy", "healthy", "healthy", "healthy", "trying", "refused", "sick", "sick") + " " + name
 }
 
 func (h *randomHistory) stepOfPipeline(n int) string {
@@ -162,7 +162,7 @@ func (h *randomHistory) stepOfPipeline(n int) string {
 		return fmt.Sprintf("rollout %s %[1]sa=v%d --stages=%s %s; admit %[1]s", h.rolling, n, h.pick("1,50%", "each,50%"), rules)
 	case h.IntN(4) == 0:
 		h.rolling = ""
-		return h.pick("finish ", "undo ", "abandon ") + prefix
+		return h.pick("finish ", "undo ", "abandon ", "untested ") + prefix
 	}
 	return h.pick("admit ", "admit ", "next ") + prefix
 }

@@ -60,18 +60,6 @@ func (r *Record) Encode() []byte {
 	return value
 }
 
-// NoteUntested notes that the pipeline stops without an undo. s is the last status that it has read.
-func (r *Record) NoteUntested(s *wire.RolloutStatus) {
-	switch {
-	case s.Untested != nil:
-		r.Untested = s.Untested.Case
-	case len(s.SickServices) > 0:
-		r.Untested = wire.UntestedOutage
-	default:
-		r.Untested = wire.UntestedEarlier
-	}
-}
-
 const recordSuffix = "@rollout"
 
 // RecordKey returns the key of the Record for a prefix.
@@ -224,7 +212,7 @@ func decodeRecord(v *fsm.Value) *Record {
 
 // sizeWithoutTexts returns about how much memory r takes, which may be nil.
 func (r *Record) sizeWithoutTexts() int {
-	words := 40
+	words := 42
 	if r != nil {
 		words += 5 * len(r.Passed)
 	}

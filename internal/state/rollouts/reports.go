@@ -18,6 +18,7 @@ type report struct {
 
 func newReport(r wire.ConsumerReport) *report {
 	r.Name, r.Reason = oneLine(r.Name, maxName), oneLine(r.Reason, maxReason)
+	r.CheckFailure = oneLine(r.CheckFailure, maxReason)
 	r.Sick = r.Sick && r.State == wire.ConsumerRefused
 	return &report{r, strings.Join(r.Prefixes, wire.LayerSeparator)}
 }
@@ -36,11 +37,11 @@ func decodeReport(s *fsm.State, key string, v *fsm.Value) *report {
 
 // size returns about how much memory r takes.
 func (r *report) size() int {
-	words := 32 + 2*cap(r.Prefixes) + cap(r.Held) + cap(r.RunningHeld)
+	words := 34 + 2*cap(r.Prefixes) + cap(r.Held) + cap(r.RunningHeld)
 	if r.Tried != nil {
 		words += cap(r.Tried.Held)
 	}
-	return 8*words + len(r.Name) + len(r.State) + len(r.Reason) + 2*len(r.joined)
+	return 8*words + len(r.Name) + len(r.State) + len(r.Reason) + len(r.CheckFailure) + 2*len(r.joined)
 }
 
 func (r *report) serviceOf(author string) string { return author + wire.LayerSeparator + r.joined }

@@ -25,7 +25,7 @@ func (f *Fleet) Status(prefix string, mayRead func(key string) bool) *wire.Rollo
 
 func (sc *scope) status(all []judged, v viewer, limit int) *wire.RolloutStatus {
 	rows := sc.rowsOf(all)
-	status := sc.summarize(rows)
+	status := sc.summarize(all, rows)
 	status.Blocked = sc.isBlocked(all)
 	status.Overlapping = Overlapping(sc.s, sc.prefix)
 	causes := sc.findCauses(rows)
@@ -33,6 +33,7 @@ func (sc *scope) status(all []judged, v viewer, limit int) *wire.RolloutStatus {
 
 	v.hideInRollout(status.Rollout)
 	status.Causes = v.hideInCauses(causes)
+	status.Flapping = v.hideInFlapping(sc.findFlapping(rows))
 	rows = worstOf(rows, limit)
 	status.Consumers = make([]wire.Consumer, len(rows))
 	for i, r := range rows {
@@ -84,6 +85,9 @@ func (r *row) describe() wire.Consumer {
 	if r.failure != nil {
 		c.Crashes = int64(r.failure.crashes)
 	}
+	if r.state != wire.ConsumerTrying && r.state != wire.ConsumerHealthy { // it would be about other keys, or an earlier state
+		c.CheckFailure = ""
+	}
 	return c
 }
 
@@ -108,14 +112,18 @@ func compareRows(a, b *row) int {
 
 // rank puts those first for whom a pipeline fails, because it reads only a few.
 func (r *row) rank() int {
-	if r.fails() && !r.unrelated {
-		return slices.Index(worstFirst, r.state) - len(worstFirst)
+	rank := slices.Index(worstFirst, r.state)
+	switch {
+	case r.fails() && !r.unrelated:
+		return rank - len(worstFirst)
+	case r.state == wire.ConsumerHealthy && !r.isFlapping():
+		return rank + 1
 	}
-	return slices.Index(worstFirst, r.state)
+	return rank
 }
 
 // summarize returns the status without its consumers and causes.
-func (sc *scope) summarize(rows []*row) *wire.RolloutStatus {
+func (sc *scope) summarize(all []judged, rows []*row) *wire.RolloutStatus {
 	c, changes := count(rows), sc.changesUnder(sc.prefix)
 	status := &wire.RolloutStatus{Prefix: sc.prefix, Rollout: latest(sc.s, sc.prefix), Revision: changes.newest, Counts: c}
 	switch {
@@ -137,6 +145,8 @@ func (sc *scope) summarize(rows []*row) *wire.RolloutStatus {
 			Rollout: status.Rollout != nil && status.Rollout.Revision == v.Revision, RestoredAt: sc.restoredAfter(v.Revision),
 		}
 	}
+	status.SickServices = findSickServices(all)
+	sc.addUntested(status, all)
 	return status
 }
 
@@ -196,7 +206,7 @@ func changeState(status *wire.RolloutStatus) string {
 
 // isOverdue reports whether a consumer has been trying or waiting for longer than MaxLag.
 func (sc *scope) isOverdue(r *row) bool {
-	if !sc.isLongAgo(r.process.entry.Now.WallMs) {
+	if r.state == wire.ConsumerHealthy || !sc.isLongAgo(r.process.advancedAtMs()) {
 		return false
 	}
 	return r.state == wire.ConsumerTrying || r.state == wire.ConsumerWaiting && sc.anyChanges(r.prefixes, func(c *changes) bool {
@@ -209,7 +219,7 @@ func (sc *scope) isOverdue(r *row) bool {
 // lately, a healthy one doesn't, because it may only have followed that change.
 func (sc *scope) isAdvance(r *row) bool {
 	change := sc.changesUnder(sc.prefix).ofTree
-	return !sc.isLongAgo(r.process.entry.Now.WallMs) &&
+	return !sc.isLongAgo(r.process.advancedAtMs()) &&
 		(r.state == wire.ConsumerTrying || r.state == wire.ConsumerHealthy && change != nil && sc.isLongAgo(change.WallMs))
 }
 

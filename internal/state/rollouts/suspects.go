@@ -26,6 +26,9 @@ const (
 	whyRollback     = "the change is a rollback itself"
 	whyTooWide      = "no rollback takes back only that change"
 	whyHeldBack     = "all consumers would get a value that stages were holding back. Write a correct one instead"
+	whyCure         = "the service has recovered with that change, and an undo may make all its consumers sick again"
+	whyLateSickness = "the consumers were healthy with the suspected change at first, so the cause may also be an outage"
+	whySickBefore   = "the consumers were sick before the suspected change, so nothing shows whether it is good or bad"
 )
 
 var sinceRestore = &comparison{doubt: whyRestored}
@@ -172,7 +175,7 @@ func (f *Fleet) isRepeatable(x *failure) bool {
 }
 
 // compareWith compares a failure with good keys. Those prove nothing about a change that is still on trial: one
-// whose stages are not over, and for a crash, also one that a pipeline is baking.
+// whose stages are not over, and for a crash or a sickness, also one that a pipeline is baking.
 func (f *Fleet) compareWith(x *failure, good version) *comparison {
 	layers := x.instance.service.layers
 	if f.isDiscarded(good.revision) && f.failsSinceRestore(x.instance.service) {
@@ -180,8 +183,9 @@ func (f *Fleet) compareWith(x *failure, good version) *comparison {
 	}
 	good = good.without(slices.Concat(x.first.lastHealthy().held, x.began.held)...)
 	good.revision = min(good.revision, x.began.revision)
+	mayBeLate := x.crashes > 0 || x.isSickness() // a refusal follows its cause at once
 	for _, r := range f.unfinishedAround(layers...) {
-		if r.holdsBack() || x.crashes > 0 && IsUnderWay(r.Phase) {
+		if r.holdsBack() || mayBeLate && IsUnderWay(r.Phase) {
 			good = good.without(r.Revision)
 		}
 	}

@@ -37,12 +37,16 @@ func Trees(s *fsm.State, now time.Time, mayRead func(key string) bool) ([]wire.F
 			continue
 		}
 		sc := f.newScope(prefix)
-		rows := sc.rowsOf(sc.judgeAll(byPrefix[prefix]))
+		judged := sc.judgeAll(byPrefix[prefix])
+		rows := sc.rowsOf(judged)
 		if len(rows) == 0 && sc.rollout == nil {
 			continue
 		}
-		status := sc.summarize(rows)
-		tree := wire.FollowedTree{Prefix: prefix, State: changeState(status), Revision: status.Revision, Counts: status.Counts, Change: status.Change}
+		status := sc.summarize(judged, rows)
+		tree := wire.FollowedTree{
+			Prefix: prefix, State: changeState(status), Revision: status.Revision, Counts: status.Counts, Change: status.Change,
+			Untested: status.Untested, Cures: status.Cures,
+		}
 		rows = slices.DeleteFunc(rows, func(r *row) bool { return !r.fails() })
 		if len(rows) > 0 {
 			tree.Refusal = new(v.hideInRow(slices.MinFunc(rows, compareRows)))

@@ -119,7 +119,7 @@ func (p *process) advance(state string, revision uint64, held []uint64) {
 	if r.Sick {
 		state, r.HasCheck = wire.ConsumerRefused, true
 	}
-	r.State, r.Revision, r.Held, r.Reason = state, revision, held, ""
+	r.State, r.Revision, r.Held, r.Reason, r.CheckFailure = state, revision, held, "", ""
 	if r.Stages && state != wire.ConsumerHealthy {
 		r.Tried = &wire.Tried{Revision: revision, Held: slices.Clone(held)}
 	} else if r.Stages && r.Tried == nil {

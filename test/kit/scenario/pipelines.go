@@ -148,3 +148,22 @@ func (w *world) abandon(s *step) {
 	w.release(p.alive)
 	w.release(p.lock)
 }
+
+func (w *world) stopUntested(s *step) {
+	p := w.pipelineOf(s)
+	p.record.NoteUntested(rollouts.Collect(w.s).Status(p.prefix, viewer(s)))
+	w.writeRecord(p)
+	w.abandon(s)
+}
+
+func (w *world) resume(s *step) {
+	p := w.pipelineOf(s)
+	p.lock = w.lock(p.prefix)
+	p.alive = w.lock(rollouts.PipelineLock(p.prefix, p.lock.token))
+	r := &p.record
+	r.Token, r.Untested = p.lock.token, ""
+	if r.Stages == nil { // such a run only watches the keys
+		r.Revision, r.Changes = 0, 0
+	}
+	r.Revision = cmp.Or(r.Revision, w.writeRecord(p))
+}

@@ -36,6 +36,8 @@
 //	record PREFIX JSON             it changes its record, and writes any KEY=VALUE with that
 //	finish PREFIX, undo PREFIX     it ends the rollout
 //	abandon PREFIX                 it gives up its locks without that
+//	untested PREFIX                the same, after it has noted why the change is untested
+//	resume PREFIX                  a new pipeline continues the stuck rollout
 //
 //	status PREFIX                  prints the status with its advice. Flag: --reads=PREFIX,... for fewer rights
 //	stages PREFIX                  prints the progress of the stages
@@ -147,6 +149,7 @@ var verbs = map[string]func(*world, *step){
 	"baked": (*world).noteBake, "finish": (*world).finish, "undo": (*world).undo, "abandon": (*world).abandon,
 	"status": (*world).printStatus, "stages": (*world).printStages, "trees": (*world).printTrees, "keys": (*world).printKeys,
 	"standing": (*world).printStanding, "mute": (*world).mute, "renew": (*world).renew,
+	"untested": (*world).stopUntested, "resume": (*world).resume,
 }
 
 func (w *world) runLine(line string) {

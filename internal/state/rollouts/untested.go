@@ -1,0 +1,70 @@
+package rollouts
+
+import (
+	"slices"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// whyUntested has wire.Untested.Why for each case. A stuck rollout keeps its case, so each clause must stay true.
+var whyUntested = map[string]string{
+	wire.UntestedOutage:  "a service was sick before the change, and stayed sick with it",
+	wire.UntestedEarlier: "the consumers that could try the change failed for other reasons",
+	wire.UntestedRelapse: "a consumer got sick after its service had recovered with the change",
+}
+
+// NoteUntested notes that the pipeline stops without an undo. s is the last status that it has read.
+func (r *Record) NoteUntested(s *wire.RolloutStatus) {
+	r.Untested = caseOfFailures(s.SickServices)
+	if s.Untested != nil {
+		r.Untested = s.Untested.Case
+	}
+}
+
+func caseOfFailures(sick []wire.SickService) string {
+	if len(sick) > 0 {
+		return wire.UntestedOutage
+	}
+	return wire.UntestedEarlier
+}
+
+// addUntested adds why the unfinished rollout neither continues nor is undone. status must have its SickServices.
+func (sc *scope) addUntested(status *wire.RolloutStatus, all []judged) {
+	r := sc.rollout
+	if r == nil {
+		return
+	}
+	isStuck := r.Phase == wire.PhaseStuck
+	status.Cures = isStuck && sc.hasCure(all)
+	if c := status.Counts; c.Refused+c.Lost > c.Unrelated { // the rollout is to blame
+		return
+	}
+	now := sc.findUntested(status, all)
+	switch {
+	case now != "":
+		status.Untested = &wire.Untested{Case: now, Why: whyUntested[now]}
+	case isStuck && whyUntested[r.Untested] != "":
+		status.Untested = &wire.Untested{Case: r.Untested, Why: whyUntested[r.Untested], Over: len(status.SickServices) == 0}
+	}
+}
+
+// findUntested returns the wire.Untested.Case that the reports show now, or "".
+func (sc *scope) findUntested(status *wire.RolloutStatus, all []judged) string {
+	if !slices.ContainsFunc(all, func(j judged) bool { return len(j.failures) > 0 }) { // most polls end here
+		return ""
+	}
+	p := sc.progress(all)
+	switch {
+	case p.Failure != "":
+		return ""
+	case sc.hasRelapse(all):
+		return wire.UntestedRelapse
+	case p.Untested:
+		return caseOfFailures(status.SickServices)
+	case sc.rollout.holdsBack() || IsUnderWay(sc.rollout.Phase): // a pipeline decides how many must be healthy in the end
+		return ""
+	case status.Counts.Healthy == 0 && sc.isBlocked(all):
+		return caseOfFailures(status.SickServices)
+	}
+	return ""
+}
