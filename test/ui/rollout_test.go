@@ -140,3 +140,33 @@ func newLossyNetwork(t *testing.T, n *harness.Node, path string) string {
 	t.Cleanup(front.Close)
 	return front.URL
 }
+
+// If this fails, a change that has met an outage looks like a dead pipeline, and a failing check goes unexplained.
+func TestUntestedRollout(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t, 1).Nodes[0]
+	awaitLevel2(t, n)
+	previous := commit(t, n.Client, "app/", "First values", map[string]string{"rps": "100"})
+	tree := harness.Decode[wire.Granted](t, n.Acquire(t, "app/", nil, wire.Acquire{Holder: "ci", TTLMs: 600_000}))
+	record := fmt.Sprintf(`{"phase":"rolling","holder":"ci","token":%d,"previous":%d,"changes":1,"keys":1,"untested":"outage",`+
+		`"stages":{"sizes":["2"],"number":1}}`, tree.Token, previous)
+	txn := wire.Txn{Resource: "app/", Tokens: []uint64{tree.Token}, Ops: []wire.TxnOp{
+		{Op: wire.OpPut, Key: "app/rps", Value: wire.MakeValue([]byte("2500"))},
+		{Op: wire.OpPut, Key: "rollouts/app/@rollout", Value: wire.MakeValue([]byte(record))},
+	}}
+	change := harness.Decode[wire.Committed](t, n.Send(t, "POST", "/v1/txn", nil, txn)).Revision
+	n.Release(t, tree.Resource, nil, tree.LeaseID)
+	for name, state := range map[string]string{"web-1": "healthy", "web-2": "trying"} {
+		register(t, n.Client, "rollouts/app/@consumers/"+name, fmt.Sprintf(
+			`{"name":%q,"prefixes":["app/"],"state":%q,"revision":%d,"running":%d,"checkFailure":"status <b>503</b>"}`, name, state, change, previous))
+	}
+
+	const why, wayOn = "The change is untested, because a service was sick before the change", "Run fencekv apply --take-over"
+	p := open(t, n.URL+"/ui/#/overview")
+	p.see("Untested", why, "That is over", wayOn)
+	p.checkLooks("overview-untested")
+	p.visit("#/keys?key=app/")
+	p.see(why, wayOn, "has not passed its health check yet: status <b>503</b>", "has failed some health checks: status <b>503</b>")
+	p.seeNo("The pipeline died")
+	p.checkLooks("rollout-untested")
+}

@@ -39,7 +39,9 @@ func checkChanges(c *Check, f *facts) string {
 		case lagging[prefix] > 0:
 			warn("The last change of %q is stuck. Consumers that lag: %d.", prefix, lagging[prefix])
 		case stuck[prefix] > 0:
-			warn("The rollout of %q is stuck, because its pipeline has ended.", prefix)
+			c.add(Warn, advice+" `fencekv apply --take-over` continues the rollout, or replaces it with a correction.",
+				"The rollout of %q is stuck, because its pipeline has ended.", prefix)
+			f.needs(showRollout, folderOf(prefix))
 		}
 		if dropped[prefix] > 0 {
 			c.add(Warn, "Check the credential and the network of each one that `fencekv rollout status PREFIX/` shows as dropped.",

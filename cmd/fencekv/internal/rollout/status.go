@@ -100,11 +100,7 @@ func printStatus(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.Rollout
 	var err error
 	switch state := changeState(s); {
 	case s.State == wire.RolloutStuck:
-		advice := trees.AdviseStuckStatus(ctx, c, s)
-		if len(s.Causes) == 0 {
-			advice += "\nTo continue it: run the same apply again"
-		}
-		err = fmt.Errorf("the rollout is stuck: its pipeline has ended, or lost its lock\n%s", advice)
+		err = fmt.Errorf("the rollout is stuck: %s\n%s%s", explainStuck(s), trees.AdviseStuckStatus(ctx, c, s), adviseContinuing(s))
 	case state == wire.RolloutRefused && trees.IsUnderWay(s.Rollout) && trees.CountBlamed(s.Counts) > 0:
 		err = errors.New("not all consumers work with the current keys\nThe pipeline is about to undo its change")
 	case state == wire.RolloutRefused:
@@ -116,6 +112,28 @@ func printStatus(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.Rollout
 		return nil
 	}
 	return cli.ExitWith(a, wire.ExitRollout, err)
+}
+
+func explainStuck(s *wire.RolloutStatus) string {
+	if s.Untested == nil {
+		return "its pipeline has ended, or lost its lock"
+	}
+	return "its change is untested, because " + term.Printable(s.Untested.Why)
+}
+
+// adviseContinuing returns a further line for a stuck rollout that another run may finish, or "".
+func adviseContinuing(s *wire.RolloutStatus) string {
+	again := "run the same apply again"
+	if s.HeldBy == s.Prefix { // only then does that run undo the change if it is bad
+		again += ", with --take-over"
+	}
+	switch u := s.Untested; {
+	case u == nil && len(s.Causes) > 0:
+		return ""
+	case u == nil, u.Over, u.Case == wire.UntestedRelapse:
+		return "\nTo continue it: " + again
+	}
+	return "\nTo continue it when the consumers work again: " + again
 }
 
 // adviseOverlapping names a stuck rollout above or below the prefix, for which consumers may wait. It may return "".
@@ -167,6 +185,9 @@ func summarySheet(s *wire.RolloutStatus) term.Sheet {
 			rows = append(rows, []string{"reached", trees.DescribeStage(r.Stage)})
 		}
 	}
+	if u := s.Untested; u != nil {
+		rows = append(rows, []string{"untested", u.Why + term.Mark(u.Over, ". That is over")})
+	}
 	return term.Sheet{Rows: rows}
 }
 
@@ -197,7 +218,8 @@ func consumersSheet(s *wire.RolloutStatus) term.Sheet {
 			state += ", restarted"
 		}
 		isCurrent := c.State != wire.ConsumerWaiting || c.Sick // the refusal of one that waits is about older keys
-		sheet.Rows = append(sheet.Rows, []string{c.Name, state, describeRunning(&c, s.Revision), term.Mark(isCurrent, reasonOf(&c))})
+		reason := cmp.Or(term.Mark(isCurrent, reasonOf(&c)), describeCheckFailure(&c))
+		sheet.Rows = append(sheet.Rows, []string{c.Name, state, describeRunning(&c, s.Revision), reason})
 	}
 	if more := trees.CountConsumers(s.Counts) + int(s.Counts.Lost+s.Counts.Gone+s.Counts.Dropped) - len(s.Consumers); more > 0 {
 		sheet.Rows = append(sheet.Rows, []string{fmt.Sprintf("and %d more", more)})
@@ -208,6 +230,17 @@ func consumersSheet(s *wire.RolloutStatus) term.Sheet {
 // reasonOf returns the reason of a refusal. It names a sickness even if the caller may not read the details.
 func reasonOf(c *wire.Consumer) string {
 	return cmp.Or(c.Reason, term.Mark(c.Sick, "fails its health check"))
+}
+
+// describeCheckFailure says why a check has failed that has not made the consumer sick, or returns "".
+func describeCheckFailure(c *wire.Consumer) string {
+	switch {
+	case c.CheckFailure == "":
+		return ""
+	case c.State == wire.ConsumerTrying:
+		return "has not passed its health check yet: " + c.CheckFailure
+	}
+	return "has failed some health checks: " + c.CheckFailure
 }
 
 // describeRunning returns the revision that a consumer runs, and the changes that stages keep from it.

@@ -36,13 +36,6 @@ var plainReasons = map[string]string{
 	"no rollback takes back only that change":                     "a rollback would undo other changes, too",
 }
 
-func explainNoUndo(c wire.Cause) string {
-	if c.Sick > 0 && c.NoUndo == "the service was healthy with the same keys" { // sick consumers may have taken other keys since
-		return "the failure began with keys that had worked before"
-	}
-	return cmp.Or(plainReasons[c.NoUndo], c.NoUndo)
-}
-
 // AdviseCauses names each cause, and says how to undo it or why there is no advice.
 func AdviseCauses(ctx context.Context, caller *cli.Caller, causes []wire.Cause) string {
 	var lines []string
@@ -67,16 +60,26 @@ func AdviseCauses(ctx context.Context, caller *cli.Caller, causes []wire.Cause) 
 		case r != nil:
 			lines = append(lines, "The pipeline is about to undo its change")
 		case c.NoUndo != "":
-			lines = append(lines, "No undo is advised, because "+explainNoUndo(c))
+			lines = append(lines, "No undo is advised, because "+cmp.Or(plainReasons[c.NoUndo], c.NoUndo))
 		}
 	}
 	return strings.Join(lines, "\n")
 }
 
-// AdviseStuckStatus is the advice for a status whose rollout is stuck. If consumers fail for another
-// change, or may do so, an abort could undo a good one and heal nobody.
+// AdviseStuckStatus is the advice for a status whose rollout is stuck.
 func AdviseStuckStatus(ctx context.Context, caller *cli.Caller, s *wire.RolloutStatus) string {
+	advice := adviseEnding(ctx, caller, s)
+	if s.HeldBy == s.Prefix { // otherwise any apply gets through
+		advice += "\n" + AdviseTakeOver
+	}
+	return advice
+}
+
+// adviseEnding leaves out the abort if that could undo a good change, and heal nobody.
+func adviseEnding(ctx context.Context, caller *cli.Caller, s *wire.RolloutStatus) string {
 	switch {
+	case len(s.Causes) == 0 && s.Cures:
+		return "A service has recovered with this change, and an undo may make it sick again\nTo keep it: " + EndCommand("accept", s.Prefix, s.Rollout.Revision)
 	case len(s.Causes) == 0:
 		return AdviseStuck(s.Prefix, s.Rollout.Revision)
 	case slices.ContainsFunc(s.Causes, func(c wire.Cause) bool { return c.Found }):

@@ -74,7 +74,8 @@ export class Rollout {
         isUnfinished(rollout) && rollout.stage && stageLine(rollout.stage),
         causes.map((cause) => this.#cause(cause)),
         overlapping.map((other) => this.#otherRollout(other)),
-        stuck && h("p", { class: "notice danger" }, stuck),
+        stuck &&
+          h("div", { class: "notice danger" }, h("p", stuck), wayOn(status, isBlamed(counts))),
         rollout && !isUnfinished(rollout) && !(change?.revision > rollout.recorded) &&
           ending(rollout)),
       h("ul", { "aria-label": "Consumers" }, consumers.map((each) => consumerItem(each, revision))),
@@ -111,12 +112,34 @@ export function changeSummary({ change, rollout }) {
     isUnfinished(rollout) && !change?.rollout && summary(rollout, "Rollout: "));
 }
 
-export function whyStuck({ rollout, counts }) {
+export function whyStuck({ rollout, counts, untested = undefined }) {
+  if (rollout?.phase === "stuck" && untested) {
+    return `The change is untested, because ${untested.why}. ` +
+      `${untested.over ? "That is over. " : ""}Its values are still in the store.`;
+  }
   if (rollout?.phase === "stuck") {
     return "The pipeline died before the rollout ended. Its values are still in the store.";
   }
   return counts.lagging > 0 &&
     `${plural(counts.lagging, "consumer")} did not start using the change within ten minutes.`;
+}
+
+/**
+ * Says how a pipeline gets past a stuck rollout.
+ * @param {{rollout?: any, untested?: {case: string, over?: boolean}, cures?: boolean}} status
+ * @param {boolean} [blamed] whether consumers fail because of its change
+ */
+export function wayOn({ rollout, untested, cures }, blamed = false) {
+  if (rollout?.phase !== "stuck") return undefined;
+  const { stage } = rollout;
+  const holdsBack = stage && stage.number <= stage.sizes.length;
+  const command = h("code", holdsBack ? "fencekv apply --take-over" : "fencekv apply");
+  if (blamed) return h("p", "To roll out a correction, run ", command, " with it.");
+  const mustWait = untested && !untested.over && untested.case !== "relapse";
+  return h("p",
+    cures && "A service has recovered with this change, and an abort may make it sick again. ",
+    mustWait ? "When the consumers work again, run " : "Run ", command,
+    " with the same files to continue. With corrected files, you can run it at any time.");
 }
 
 /** Offers to end an unfinished rollout. If a right is missing, the node's refusal names it. */
@@ -128,9 +151,14 @@ export function endButtons(context, { prefix, change, rollout, counts, blamed },
     return h("button", { "data-key": text, "aria-label": label, onclick }, text);
   };
   // Accepting would give all consumers what has failed in a stage.
-  const failed = blamed || counts?.refused + counts?.lost > (counts?.unrelated ?? 0);
+  const failed = blamed || isBlamed(counts);
   if (rollout.stage && failed) return [button("Abort", "abort")];
   return [button("Abort", "abort"), button("Accept", "accept")];
+}
+
+/** @param {{refused: number, lost: number, unrelated?: number}} [counts] */
+function isBlamed(counts) {
+  return counts?.refused + counts?.lost > (counts?.unrelated ?? 0);
 }
 
 function isUnfinished(rollout) {
@@ -152,7 +180,7 @@ function ending(rollout) {
 
 function consumerItem(consumer, newest) {
   const { name, state, sick, at, lagging, held, crashes, restarted } = consumer;
-  const reason = consumer.reason ?? (sick && "fails its health check");
+  const reason = consumer.reason ?? (sick ? "fails its health check" : checkFailureOf(consumer));
   const remarks = [
     state === "waiting" && held && "Held back",
     lagging && "Lagging",
@@ -165,6 +193,16 @@ function consumerItem(consumer, newest) {
     h("p", reason && [reason, h("br")],
       h("span", { class: "muted small" },
         `${remarks.filter(Boolean).join(" · ")} · `, lastHealthy(consumer, newest))));
+}
+
+/**
+ * Says why a check has failed that has not made the consumer sick.
+ * @param {{state: string, checkFailure?: string}} consumer
+ */
+function checkFailureOf({ state, checkFailure }) {
+  if (!checkFailure) return undefined;
+  if (state === "trying") return `has not passed its health check yet: ${checkFailure}`;
+  return `has failed some health checks: ${checkFailure}`;
 }
 
 // A consumer reports a revision of the store, which can be after the newest change of the folder.

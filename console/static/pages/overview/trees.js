@@ -6,7 +6,7 @@ import { href } from "../../lib/router.js";
 import {
   causeDetails, causeTitle, countCrashed, isSickness, undoButtons,
 } from "../keys/causes.js";
-import { changeSummary, countsText, endButtons, whyStuck } from "../keys/rollout.js";
+import { changeSummary, countsText, endButtons, wayOn, whyStuck } from "../keys/rollout.js";
 
 const DROPPED = "A consumer that stops reporting has died, or can't use the cluster. " +
   "If it still runs, it may have old values.";
@@ -40,6 +40,7 @@ function causeFinding(context, cause, statusOf) {
       first.reason && h("pre", `${first.name}: ${first.reason}`),
       causeDetails(context, cause),
       rollout && h("p", whyStuck({ rollout, counts: {} }) || "The pipeline is about to undo it."),
+      rollout && wayOn(statusOf(rollout.prefix), true),
     ],
     actions: rollout
       ? endButtons(context, { ...statusOf(rollout.prefix), blamed: true }, context.refresh)
@@ -70,6 +71,7 @@ function treeFinding(context, status) {
     link: href("keys", { key: prefix }),
     details: [
       h("p", whyStuck(status)),
+      wayOn(status),
       label === "Dropped" ? h("p", DROPPED) : changeSummary(status),
       label === "Baking" && h("p", BAKING),
       h("p", { class: "muted small" }, `Consumers: ${countsText(counts) || "none"}`),
@@ -78,7 +80,10 @@ function treeFinding(context, status) {
   };
 }
 
-function headlineOf({ prefix, state, counts, rollout }) {
+function headlineOf({ prefix, state, counts, rollout, untested }) {
+  if (state === "stuck" && untested) {
+    return ["danger", "Untested", `The rollout of ${prefix} has stopped without a result`];
+  }
   if (state === "stuck") return ["danger", "Stuck", `The rollout of ${prefix} is stuck`];
   const dropped = counts.dropped > 0 && `${plural(counts.dropped, "consumer")} stopped reporting`;
   if (state !== "rolling") return dropped && ["warn", "Dropped", `${dropped} on ${prefix}`];
