@@ -356,7 +356,8 @@ func (w *world) checkBlame(v view) {
 
 // checkSuspects checks that the administrator finds the true cause among the suspects, if there are any.
 func (w *world) checkSuspects(v view) {
-	suspects := suspectedRevisions(v.Causes...)
+	mayBeOutage := func(c wire.Cause) bool { return !c.Found && c.Sick == c.Consumers } // its suspects are only recent writes
+	suspects := suspectedRevisions(slices.DeleteFunc(slices.Clone(v.Causes), mayBeOutage)...)
 	isTrue := func(s storedWrite) bool { return slices.Contains(suspects, s.revision) && w.changeOf(s.value).isBad() }
 	if v.viewer == "admin" && len(suspects) > 0 && !slices.ContainsFunc(w.writes, isTrue) && !w.hasAccidents() {
 		w.breaks(statusIsTrue, "all suspects are innocent: %s", v)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/history"
 )
 
 // The undo of a cure, such as a new password, makes a whole service sick again. So a sickness in a cured service is
@@ -52,7 +53,7 @@ func (f *Fleet) collectCure(s *service, change uint64) *cureFacts {
 			break // that decides, and reading the history of each report is slow
 		}
 		if p.ranSince(change) {
-			facts.addResults(i, change)
+			facts.addResults(&f.past, i, change)
 		}
 		if p.isPassing() && p.lastHealthy().has(change) && p.hasTried(change) {
 			facts.passing = append(facts.passing, i)
@@ -63,14 +64,15 @@ func (f *Fleet) collectCure(s *service, change uint64) *cureFacts {
 }
 
 // addResults reads the results of an instance's health check, back to the last one before the change.
-func (f *cureFacts) addResults(i *instance, change uint64) {
+func (f *cureFacts) addResults(past *past, i *instance, change uint64) {
 	var hasPassed, wasSick bool
 	for _, p := range slices.Backward(i.processes) {
 		for v, r := range p.history(anyValue) {
 			passes := r.State == wire.ConsumerHealthy && r.HasCheck && !r.OnlyForks
-			switch {
-			case newVersion(r.Revision, r.Held).has(change):
+			switch keys := newVersion(r.Revision, r.Held); {
+			case keys.has(change):
 				hasPassed = hasPassed || passes
+			case past.wasUndone(p.layers, keys, change): // a take-over aborts a moment before its write
 			case passes:
 				f.oldWork = f.oldWork || p.ranSince(change) // the outage may have begun after an earlier end
 				return
@@ -87,6 +89,20 @@ func (f *cureFacts) addResults(i *instance, change uint64) {
 			return
 		}
 	}
+}
+
+// wasUndone reports whether a rollback has replaced a value of some keys before a change.
+func (p *past) wasUndone(layers []string, keys version, change uint64) bool {
+	for _, layer := range layers {
+		for _, written := range p.writtenAfter(layer, keys.revision) {
+			old := p.valueIn(written.key, version{revision: change - 1})
+			isUndo := old != nil && old.Revision > keys.revision && history.IsRollback(old)
+			if isUndo && history.Differ(old, p.valueIn(written.key, keys)) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // isSparedByCure reports whether a failure is only a sickness, in a service that the change of a rollout has cured.
