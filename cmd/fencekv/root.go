@@ -39,14 +39,13 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 }
 
 func execute(ctx context.Context, a *cli.App, args []string) int {
-	stdout, stderr := a.Stdout, a.Stderr
 	a.Host = cmp.Or(a.Host, proc.Local)
-	a.Stdout, a.Stderr, a.Progress = term.ConnectOutlets(stdout, stderr, a.Env)
+	a.Stdout, a.Stderr, a.Progress = term.ConnectOutlets(a.Stdout, a.Stderr, a.Env, proc.WriteOutput)
 	root := rootCommand(a)
 	root.SetArgs(slices.Concat([]string{}, args)) // for nil, cobra would use os.Args
 	root.SetIn(a.Stdin)
-	root.SetOut(stdout)
-	root.SetErr(stderr)
+	root.SetOut(a.Stdout)
+	root.SetErr(a.Stderr)
 	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
 		return wire.ExitOK

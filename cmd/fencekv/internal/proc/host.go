@@ -19,7 +19,8 @@ type Host interface {
 	CatchSignals() (caught <-chan Signal, stop func())
 	// CatchHangups catches only SIGHUP.
 	CatchHangups() (caught <-chan os.Signal, stop func())
-	// OutliveReaders keeps this process running if the reader of its standard output or error exits.
+	// OutliveReaders lets this process continue if the reader of its standard output or error exits. Otherwise
+	// it stops in good order.
 	OutliveReaders()
 }
 
@@ -62,9 +63,6 @@ func (local) CatchHangups() (<-chan os.Signal, func()) {
 	signal.Notify(caught, syscall.SIGHUP)
 	return caught, func() { signal.Stop(caught) }
 }
-
-// Unlike signal.Ignore, this leaves the programs that fencekv starts their own SIGPIPE.
-func (local) OutliveReaders() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }
 
 // WhenEnded returns w.Ended.
 func (w *Work) WhenEnded() <-chan struct{} { return w.Ended }

@@ -16,22 +16,26 @@ const (
 
 var interrupted atomic.Bool // this process got SIGINT
 
-// Main runs the program and exits with its exit code. The context ends at SIGINT or SIGTERM.
+// Main runs the program and exits with its exit code. The context ends at SIGINT or SIGTERM, and when
+// WriteOutput finds a closed pipe.
 func Main(run func(context.Context) int) {
 	RunHelper()
 	ignoredAtStart() // before that changes
 	ctx, cancel := context.WithCancelCause(context.Background())
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	catchLostReaders(cancel)
 	go func() {
 		for s := range signals {
 			if s == os.Interrupt {
 				interrupted.Store(true)
 			}
+			Local.OutliveReaders() // Ctrl-C also ends tee, and the other output may still have a reader
 			cancel(signalError{s})
 		}
 	}()
 	code := run(ctx)
+	dieOfLostReader()
 	// A shell ends its loop or script after Ctrl-C only if the program died of the signal.
 	if (code == ExitInterrupted || code == ExitFailed) && CtrlC() {
 		dieOfInterrupt()

@@ -1,6 +1,7 @@
 package term
 
 import (
+	"io"
 	"strings"
 	"testing"
 )
@@ -16,11 +17,11 @@ func TestOnlyOwnColoursReachTheTerminal(t *testing.T) {
 		screen.Paint(Red, "\x1b[0m!"):   "\x1b[31m" + `\u001b[0m!` + "\x1b[0m",
 	} {
 		var terminal, pipe strings.Builder
-		n, err := (&outlet{to: &terminal, screen: screen}).Write([]byte(output))
+		n, err := (&outlet{to: &terminal, screen: screen, write: io.Writer.Write}).Write([]byte(output))
 		if terminal.String() != want || n != len(output) || err != nil {
 			t.Errorf("%q was shown as %q (%d, %v), want %q", output, &terminal, n, err, want)
 		}
-		if _, err := (&outlet{to: &pipe}).Write([]byte(output)); pipe.String() != output || err != nil {
+		if _, err := (&outlet{to: &pipe, write: io.Writer.Write}).Write([]byte(output)); pipe.String() != output || err != nil {
 			t.Errorf("a pipe got %q (%v), want %q", &pipe, err, output)
 		}
 	}

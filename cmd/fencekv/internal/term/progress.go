@@ -181,10 +181,14 @@ type outlet struct {
 	to       io.Writer
 	screen   Screen
 	progress *Progress
+	write    WriteFunc
 }
 
+// WriteFunc makes each write of an outlet to its stream.
+type WriteFunc func(stream io.Writer, text []byte) (int, error)
+
 // ConnectOutlets sets up the progress line, and returns stdout and stderr routed around it.
-func ConnectOutlets(stdout, stderr io.Writer, env func(string) string) (out, errs io.Writer, p *Progress) {
+func ConnectOutlets(stdout, stderr io.Writer, env func(string) string, write WriteFunc) (out, errs io.Writer, p *Progress) {
 	if s := ScreenOf(stderr, env); s.IsTerminal() && env("TERM") != "dumb" {
 		p = &Progress{to: stderr, screen: s}
 	}
@@ -192,7 +196,7 @@ func ConnectOutlets(stdout, stderr io.Writer, env func(string) string) (out, err
 	connect := func(stream io.Writer) *outlet {
 		screen := ScreenOf(stream, env)
 		screen.seal = seal
-		return &outlet{stream, screen, p}
+		return &outlet{stream, screen, p, write}
 	}
 	return connect(stdout), connect(stderr), p
 }
@@ -200,7 +204,7 @@ func ConnectOutlets(stdout, stderr io.Writer, env func(string) string) (out, err
 // Write implements io.Writer.
 func (o *outlet) Write(b []byte) (int, error) {
 	if !o.screen.IsTerminal() {
-		return o.to.Write(b)
+		return o.write(o.to, b)
 	}
 	if p := o.progress; p != nil && len(b) > 0 {
 		p.mu.Lock()
@@ -208,7 +212,7 @@ func (o *outlet) Write(b []byte) (int, error) {
 		p.erase()
 		p.midLine = b[len(b)-1] != '\n'
 	}
-	if _, err := o.to.Write(escapeControls(b, o.screen.seal)); err != nil {
+	if _, err := o.write(o.to, escapeControls(b, o.screen.seal)); err != nil {
 		return 0, err
 	}
 	return len(b), nil
