@@ -96,11 +96,13 @@ func (c *Client) NewReporter(o ReporterOptions) *Reporter {
 	o.Prefixes = slices.Clone(o.Prefixes)
 	r := &Reporter{options: o, started: time.Now(), quiet: newBackoff(minQuiet, maxQuiet)}
 	if len(o.Prefixes) == 0 {
+		warnOfIdleCheck(o, "it has no Prefixes")
 		return r
 	}
 	key := wire.RolloutPrefix + o.Prefixes[len(o.Prefixes)-1] + wire.ConsumerInfix + NewRequestID()
 	// If the program followed its own report, each one would cause the next.
 	if slices.ContainsFunc(o.Prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) }) {
+		warnOfIdleCheck(o, "a prefix covers its own report under "+wire.RolloutPrefix)
 		return r
 	}
 	if o.OnError == nil {

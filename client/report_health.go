@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -35,7 +36,18 @@ func newHealthCheck(o ReporterOptions) *healthCheck {
 	if o.HealthyWithin <= 0 {
 		o.HealthyWithin = defaultHealthyWithin
 	}
+	if o.HealthyWithin <= healthDelay {
+		slog.Warn("fencekv: HealthyWithin ends before the first health check begins, so every change counts as a sickness. "+
+			"Make it more than 1s", "prefixes", o.Prefixes, "healthyWithin", o.HealthyWithin)
+	}
 	return &healthCheck{healthState: healthState{within: o.HealthyWithin}}
+}
+
+// warnOfIdleCheck is for a Reporter that can't report.
+func warnOfIdleCheck(o ReporterOptions, why string) {
+	if o.Health != nil {
+		slog.Warn("fencekv: the program's health check never runs, because "+why, "prefixes", o.Prefixes)
+	}
 }
 
 // combine returns the state to report for the one that the program says. A refusal of values wins. h may be nil.

@@ -235,6 +235,7 @@ func parseSettings(pairs []string) settings {
 func (l *life) LookPath(name string) (string, error)       { return name, nil }
 func (l *life) CatchSignals() (<-chan proc.Signal, func()) { return l.signals, func() {} }
 func (l *life) CatchHangups() (<-chan os.Signal, func())   { return nil, func() {} }
+func (l *life) CheckScript(string) error                   { return nil }
 func (l *life) OutliveReaders()                            {}
 
 // Run is --health, or the --exec of render.

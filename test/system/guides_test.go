@@ -35,11 +35,11 @@ var guides = map[string]guide{
 	"develop/publish":         {hasGo: true, edits: []string{"-p /tmp/", "-p ", "file:///tmp/", "file://$PWD/"}},
 	"operate/recover":         {edits: []string{"NAME --data DIR", "n1 --data n1"}},
 	"configure/exec-render": {
-		tools: []string{"curl", "nginx"},
+		tools: []string{"curl", "nginx", "pgrep"},
 		edits: []string{
-			"/var/cache/", "", "/etc/nginx/", "",
+			"/var/cache/", "", "/etc/nginx/", "", "/run/", "", "--exec-timeout 10s", "--exec-timeout 5s",
 			"localhost:8080/healthz --check", "localhost:8730/healthz --check", "localhost:8080/healthz -- ", "localhost:8730/healthz -- ",
-			"localhost:8080'", "localhost:8730'",
+			"localhost:8080/ -- ", "localhost:8730/ -- ",
 		},
 	},
 	"configure/templates":     {},

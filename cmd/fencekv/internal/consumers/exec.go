@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/signal"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -35,7 +36,7 @@ type execConfig struct {
 	signal       syscall.Signal
 	killAfter    time.Duration
 	healthyAfter time.Duration
-	check        string // succeeds when the command is healthy, after healthyAfter
+	check        follow.Check // succeeds when the command is healthy, after healthyAfter
 	checkTimeout time.Duration
 }
 
@@ -56,8 +57,9 @@ Exit code: the command's own (128 + N if signal N killed it), else 125 fencekv
 failed, 126 the command cannot run, 127 no such command.
 ` + help.Details + `
 --health keeps checking the command, so that a rollout undoes a change that
-breaks it without ending it. A URL must respond with 2xx. Anything else is run
-by sh, with the command's variables. It only reports, and restarts nothing.
+breaks it without ending it. It only reports, and restarts nothing. A URL for
+--health or --check must respond with 2xx. Anything else is run by sh, with the
+command's variables.
 
 With --signal, a change sends that signal to the command and its children
 instead of restarting it, at all instances at once. Its environment stays as it
@@ -113,7 +115,7 @@ process ID. See docs/configure/exec-render.md for signals, turns and --cache.`,
 	cmd.Flags().StringVar(&cfg.signalName, "signal", "", "with --watch, send the signal with this `name`, such as HUP, instead of restarting")
 	cmd.Flags().DurationVar(&cfg.killAfter, "kill-after", 10*time.Second, "time between SIGTERM and SIGKILL when the command is restarted")
 	cmd.Flags().DurationVar(&cfg.healthyAfter, "healthy-after", 10*time.Second, "a restarted command is healthy if it still runs after this time")
-	cmd.Flags().StringVar(&cfg.check, "check", "", "a restarted command is healthy as soon as this `command` succeeds; sh runs it every second, after --healthy-after if you give that")
+	cmd.Flags().StringVar((*string)(&cfg.check), "check", "", "a restarted command is healthy as soon as this `URL` or command succeeds; it is tried every second, after --healthy-after if you give that")
 	cmd.Flags().DurationVar(&cfg.checkTimeout, "check-timeout", time.Minute, "time that --check has to succeed")
 	cli.Protects(cmd.Flags(), "check", "nothing checks whether a restarted command works")
 	cli.Protects(cmd.Flags(), "exclude", "it leaves out no key")
@@ -182,6 +184,9 @@ func runExec(ctx context.Context, a *cli.App, cfg *execConfig) (int, error) {
 	x := &executor{app: a, cfg: cfg, path: path, secrets: masking.New(c.Client)}
 	if cfg.Watch {
 		return x.rollOut(ctx, c)
+	}
+	if strings.TrimSpace(string(cfg.check)) != "" {
+		cli.Notef(a, "fencekv: warning: --check never runs without --watch\n")
 	}
 	var env []string
 	err = cfg.First(ctx, a, c, func(t *client.Tree) (err error) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/masking"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 )
@@ -51,12 +52,19 @@ func (x *executor) awaitHealth(ctx context.Context, env []string) error {
 	limited, cancel := context.WithTimeout(ctx, x.cfg.checkTimeout)
 	defer cancel()
 	failure, said := errors.New("it did not exit"), &masking.Output{}
+	if x.cfg.check.IsURL() {
+		failure = errors.New("no response")
+	}
 	for limited.Err() == nil {
-		output, err := x.runCheck(limited, env)
+		output, err := x.cfg.check.Run(limited, x.app.Host, env)
 		if err == nil {
 			return nil
 		}
 		if limited.Err() == nil { // otherwise it was killed, which says nothing
+			if proc.LacksProgram(err) && !proc.LacksProgram(failure) {
+				cli.Notef(x.app, "fencekv: warning: --check can't run its program, and has %s to succeed: %v\n",
+					x.cfg.checkTimeout, x.secrets.ForLog(x.withOutput(ctx, err, output)))
+			}
 			failure, said = err, output
 		}
 		select {
@@ -67,16 +75,40 @@ func (x *executor) awaitHealth(ctx context.Context, env []string) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if end := said.End(x.secrets.Mask(ctx)); end != "" {
-		failure = fmt.Errorf("%w: %s", failure, end)
-	}
-	return fmt.Errorf("--check did not succeed within %s: %w", x.cfg.checkTimeout, failure)
+	return fmt.Errorf("--check did not succeed within %s: %w", x.cfg.checkTimeout, x.withOutput(ctx, failure, said))
 }
 
-// runCheck runs --check with sh.
-func (x *executor) runCheck(ctx context.Context, env []string) (*masking.Output, error) {
-	output := &masking.Output{}
-	c := proc.Shell(x.cfg.check)
-	c.Env, c.Stdout, c.Stderr, c.Background = env, output, output, true
-	return output, x.app.Host.Run(ctx, c)
+func (x *executor) withOutput(ctx context.Context, failure error, output *masking.Output) error {
+	return masking.WithOutput(failure, output.End(x.secrets.Mask(ctx)))
+}
+
+// findCheckFlaw returns why --check can never succeed, or nil.
+func (x *executor) findCheckFlaw() error {
+	switch {
+	case x.cfg.check == "":
+		return nil
+	case x.cfg.checkTimeout <= 0:
+		return fmt.Errorf("--check-timeout %s leaves it no time", x.cfg.checkTimeout)
+	}
+	return x.cfg.check.FindFlaw(x.app.Host)
+}
+
+// refuseFlawedCheck returns an error if --check would end the command for good. With saved values the command keeps
+// running, so that is only a warning.
+func (r *rollout) refuseFlawedCheck() error {
+	const advice = "Give --check a URL such as http://localhost:8080/healthz, or a command that works here"
+	switch {
+	case r.checkFlaw == nil:
+		r.cfg.check.WarnIfItCannotFail(r.app, "--check")
+	case r.worked == nil:
+		return fmt.Errorf("the command was not started, because --check can never succeed: %w\n%s", r.checkFlaw, advice)
+	default:
+		cli.Notef(r.app, "fencekv: warning: the command will keep its saved values, because --check can never succeed: %v\n%s.\n", r.checkFlaw, advice)
+	}
+	return nil
+}
+
+// isFaultOfCheck reports whether a trial has failed without saying anything about the values.
+func (r *rollout) isFaultOfCheck(reason error) bool {
+	return r.failure != nil && (r.checkFlaw != nil || proc.LacksProgram(reason))
 }

@@ -35,6 +35,8 @@ type rollout struct {
 	health  healthCheck // of the command while its values are on trial
 	failure error       // why they don't work; nil while they may
 
+	checkFlaw error // why --check can never succeed; nil if it may
+
 	// A process that starts with the values of its cache has no trial, and may be in a crash loop.
 	hasWorked bool             // the command has been healthy in this process
 	staysUp   <-chan time.Time // fires when it has run for --healthy-after without a trial; may be nil
@@ -62,12 +64,15 @@ func (c *configuration) same(other *configuration) bool {
 
 // rollOut runs the command until it ends. The exit code is valid even with an error.
 func (x *executor) rollOut(ctx context.Context, c *cli.Caller) (int, error) {
-	r := &rollout{executor: x}
+	r := &rollout{executor: x, checkFlaw: x.findCheckFlaw()}
 	x.cfg.PrepareHealthCheck(x.app, x.secrets, func() []string { return r.checked.Load().env })
 	r.reporter = x.cfg.NewReporter(x.app, c, filepath.Base(x.path))
 	defer r.reporter.Close()
 	proc.ReapOrphans()
 	if err := r.readFirst(ctx, c); err != nil {
+		return proc.ExitFailed, err
+	}
+	if err := r.refuseFlawedCheck(); err != nil {
 		return proc.ExitFailed, err
 	}
 	if r.seen == nil {
@@ -88,7 +93,7 @@ func (x *executor) rollOut(ctx context.Context, c *cli.Caller) (int, error) {
 	defer cancel()
 	code, err := r.supervise(ctx)
 	r.reportEnd(code, err)
-	return code, err
+	return code, r.secrets.ForLog(err)
 }
 
 // readFirst decides with which values to start. They come from the store, or from the cache if
@@ -291,9 +296,13 @@ func (r *rollout) try(c *configuration) error {
 // revert restarts the command with the last values that worked. If there are none, it ends the
 // command and returns the reason.
 func (r *rollout) revert(_ context.Context, reason error) error {
+	finding, advice := "the command does not work", "Correct the values. To try the same ones again, write one of them again."
+	if r.isFaultOfCheck(reason) {
+		finding, advice = "--check can't run, so the command is untested", "Correct --check, and start fencekv again."
+	}
 	if r.worked == nil {
 		r.stop()
-		return fmt.Errorf("the command does not work with the values of revision %d: %w", r.running.tree.Revision, reason)
+		return fmt.Errorf("%s with the values of revision %d: %w", finding, r.running.tree.Revision, reason)
 	}
 	r.tried = cmp.Or(r.worked.confirmed, r.worked.tree)
 	if _, lost := errors.AsType[*client.LeaseLostError](reason); lost {
@@ -303,10 +312,12 @@ func (r *rollout) revert(_ context.Context, reason error) error {
 		return r.restart(r.worked)
 	}
 	r.refused, r.reason = r.running.id, fmt.Errorf("the command did not work: %w", reason)
+	if r.isFaultOfCheck(reason) {
+		r.reason = fmt.Errorf("its --check can't run: %w", reason)
+	}
 	r.warnOthers()
-	cli.Notef(r.app, "fencekv: the command does not work with the values of revision %d, and gets those of revision %d again: %v\n"+
-		"Correct the values. To try the same ones again, write one of them again.\n",
-		r.running.tree.Revision, r.worked.tree.Revision, reason)
+	cli.Notef(r.app, "fencekv: %s with the values of revision %d, and gets those of revision %d again: %v\n%s\n",
+		finding, r.running.tree.Revision, r.worked.tree.Revision, r.secrets.ForLog(reason), advice)
 	if r.newest.id == r.refused && r.empty == nil {
 		r.reporter.Refused(r.seen, r.reason) // now, because the command may take long to stop
 	}

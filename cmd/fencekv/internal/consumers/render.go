@@ -97,7 +97,7 @@ reports, and changes no file.`,
 			if err != nil {
 				return err
 			}
-			proc.ReapOrphans()
+			cfg.warnOfFlaws(a)
 			r := &renderer{app: a, cfg: &cfg, secrets: masking.New(c.Client, cfg.Prefix...)}
 			if cfg.Watch {
 				return r.watch(cmd.Context(), c)
@@ -132,6 +132,34 @@ func (c *renderConfig) complete(ctx context.Context, a *cli.App, args []string) 
 	}
 	c.pairs = args
 	return c.readTemplates(ctx, a)
+}
+
+// usesArgument matches a script that may use $1. A file that it sources gets the argument, too.
+var usesArgument = regexp.MustCompile(`\$\{?[1@*]|(^|[\s;&|(])(\.|source|for)\s`)
+
+// warnOfFlaws refuses nothing, because the scripts don't run while the files are up to date.
+func (c *renderConfig) warnOfFlaws(a *cli.App) {
+	if c.exec != "" {
+		if flaw := a.Host.CheckScript(c.exec); flaw != nil {
+			cli.Notef(a, "fencekv: warning: --exec can never succeed: %v\n", flaw)
+		}
+	}
+	if strings.TrimSpace(c.check) == "" {
+		return
+	}
+	check := follow.Check(c.check)
+	flaw := errors.New("render needs a command that tests the file $1. A URL goes with --health")
+	if !check.IsURL() {
+		flaw = a.Host.CheckScript(c.check)
+	}
+	switch {
+	case flaw != nil:
+		cli.Notef(a, "fencekv: warning: --check can never succeed, so no file will change: %v\n", flaw)
+	case !usesArgument.MatchString(c.check):
+		cli.Notef(a, "fencekv: warning: --check doesn't use $1, so it never sees the new file\n")
+	default:
+		check.WarnIfItCannotFail(a, "--check")
+	}
 }
 
 // readTemplates sets c.files. After an error they stay as they were.

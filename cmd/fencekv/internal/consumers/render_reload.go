@@ -112,10 +112,11 @@ func (r *renderer) check(ctx context.Context, out string, before, content []byte
 	mask.AddOldFile(before, content)
 	var stderr masking.Output
 	check := proc.Shell(r.cfg.check, file.Name())
+	shown := mask
 	if r.reporter != nil {
-		check.Stderr = &stderr
+		check.Stderr, shown = &stderr, mask.ForLog()
 	}
-	if err := r.run(ctx, check, mask, "--check-timeout", r.cfg.checkTimeout); err != nil {
+	if err := r.run(ctx, check, shown, "--check-timeout", r.cfg.checkTimeout); err != nil {
 		return &checkError{fmt.Errorf("%s was not changed: --check: %w", out, err), stderr.End(mask)}
 	}
 	return nil
@@ -264,6 +265,7 @@ func (r *renderer) reloadsDue() (notes []string) {
 
 // once makes the files one time.
 func (r *renderer) once(ctx context.Context, c *cli.Caller) error {
+	proc.ReapOrphans()
 	err := r.cfg.First(ctx, r.app, c, func(t *client.Tree) error {
 		changes, err := r.compare(ctx, t)
 		if err != nil {

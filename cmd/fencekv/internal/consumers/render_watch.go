@@ -43,6 +43,7 @@ func (r *renderer) watch(ctx context.Context, c *cli.Caller) error {
 		w.hangups = hangups
 	}
 	r.cfg.PrepareHealthCheck(r.app, r.secrets, func() []string { return cli.WithoutCredential(childEnvironment(r.app)) })
+	proc.ReapOrphans()
 	r.reporter = r.cfg.NewReporter(r.app, c, "render")
 	defer r.reporter.Close()
 	err := r.cfg.First(ctx, r.app, c, func(t *client.Tree) (err error) {

@@ -95,6 +95,7 @@ type Mask struct {
 	secret, others values
 	unsure         bool // the others may be secret, too
 	expected       bool // a schema has a place for a secret, even if no key is there now
+	printable      bool // see ForLog
 }
 
 type value struct {
@@ -138,7 +139,12 @@ func (m *Mask) AddOldFile(old, next []byte) {
 }
 
 // Hide replaces the secrets in text by the names of their keys.
-func (m *Mask) Hide(text string) string { return m.hide(text, redact.Certain) }
+func (m *Mask) Hide(text string) string {
+	if m.printable {
+		return printable(m.hide(withoutSequences(text), redact.Certain))
+	}
+	return m.hide(text, redact.Certain)
+}
 
 func (m *Mask) hide(text string, care redact.Care) string {
 	text = redact.Hide(text, m.secret.all(), care)
@@ -191,14 +197,15 @@ func (o *Output) IsEmpty() bool {
 	return len(o.text) == 0
 }
 
-// Text returns the output without the secrets of m.
+// Text returns the output without the secrets of m, and without colours.
 func (o *Output) Text(m *Mask) string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	text := withoutSequences(string(o.text))
 	if !o.cut {
-		return m.Hide(string(o.text))
+		return m.Hide(text)
 	}
-	_, whole, _ := strings.Cut(string(o.text), "\n") // nothing would recognize half of a secret
+	_, whole, _ := strings.Cut(text, "\n") // nothing would recognize half of a secret
 	return "...\n" + m.Hide(whole)
 }
 

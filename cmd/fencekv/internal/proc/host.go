@@ -15,6 +15,9 @@ type Host interface {
 	LookPath(program string) (string, error)
 	Start(c Command) (Process, error)
 	Run(ctx context.Context, c Command) error
+	// CheckScript returns why sh can never run a script, or nil. It doesn't run the script. Call it before
+	// ReapOrphans.
+	CheckScript(script string) error
 	// CatchSignals catches the signals that are passed on to a command.
 	CatchSignals() (caught <-chan Signal, stop func())
 	// CatchHangups catches only SIGHUP.

@@ -16,7 +16,7 @@ test "$LIMITS_RPS" -gt 0 || exit 1
 ./configure web 127.0.0.1:8730 "$LIMITS_RPS $limits__rps" >web.conf
 exec nginx -c web.conf
 END
-./configure nginx 127.0.0.1:8731 "$(span rate=)" >nginx.tmpl
+./configure nginx '{{keyOrDefault "listen" "127.0.0.1:8731"}}' "$(span rate=)" >nginx.tmpl
 ./configure nginx 127.0.0.1:8731 unconfigured >nginx.conf
 nginx 2>nginx.log &
 await 'curl -s 127.0.0.1:8731' unconfigured
@@ -46,4 +46,11 @@ kill "$first"
 wait "$first" || true
 take 'fencekv exec'; eval "$command 2>health.log &"
 both_serve 300
+await 'fencekv rollout status app/web/' '2 of 2 consumers healthy'
+
+# The node has this port. That passes the test of the file, so only the reload can notice.
+fencekv put app/web/listen 127.0.0.1:8700
+await 'fencekv rollout status app/web/' 'exec-timeout'
+await 'cat nginx.log' 'could not bind'
+fencekv delete app/web/listen
 await 'fencekv rollout status app/web/' '2 of 2 consumers healthy'
