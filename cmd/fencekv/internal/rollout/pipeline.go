@@ -118,6 +118,8 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 		return fmt.Errorf("%s takes a lock under %s%s: %w", p.nameOf("rollout"), wire.RolloutPrefix, p.prefix, err)
 	}
 	defer func() { _ = alive.Release(context.WithoutCancel(ctx)) }() // if this fails, the lease ends by itself
+	// The health of the service decides how a rollout ends, not the reader of its log.
+	a.Host.OutliveReaders()
 	if len(p.changes) == 0 {
 		var written uint64
 		written, err = p.recorder.writeRecord(ctx, &record)

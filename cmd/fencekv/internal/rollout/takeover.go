@@ -73,6 +73,7 @@ func isStuckInStages(s *wire.RolloutStatus) bool {
 // takeOver aborts a stuck rollout, and rolls out the tree that a plan promises. All checks of the plan have passed.
 func (s *setup) takeOver(ctx context.Context, stuck *wire.RolloutStatus, plan *plans.Plan, f *plans.Flags) error {
 	abortID := plan.AbortID(stuck.Rollout.Token)
+	s.app.Host.OutliveReaders() // the change must follow the abort
 	if err := s.abort(ctx, stuck.Rollout.Token, takenOverReason, abortID); err != nil {
 		return err
 	}
