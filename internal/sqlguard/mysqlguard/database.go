@@ -1,6 +1,7 @@
 package mysqlguard
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -41,7 +42,8 @@ func Connect(ctx context.Context, url string, env func(string) string, warn func
 	d.SetMaxIdleConns(0) // hours may pass between two calls, and closing ends a failed script's transaction
 	if err := d.PingContext(ctx); err != nil {
 		d.Close()
-		return nil, fmt.Errorf("connect to %s as %q: %w\nFor the server, the account and TLS, see fencekv mysql --help", config.Addr, config.User, err)
+		advice := cmp.Or(s.certificateAdvice(err), "For the server, the account and TLS, see fencekv mysql --help")
+		return nil, fmt.Errorf("connect to %s as %q: %w\n%s", config.Addr, config.User, err, advice)
 	}
 	return d, nil
 }

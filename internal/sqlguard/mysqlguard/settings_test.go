@@ -33,7 +33,8 @@ func TestSettings(t *testing.T) {
 		"mysqlx://h":                                    "refused",
 		"db.example.com":                                "refused",
 		"mysql://h?charset=utf8mb4":                     "jobs:p@ss tcp h:3306 /shop optional",
-		"mysql://h?ssl-mode=VERIFY_CA":                  "jobs:p@ss tcp h:3306 /shop signed",
+		"mysql://h?ssl-mode=VERIFY_CA":                  "jobs:p@ss tcp h:3306 /shop verified",
+		"mysql://h?ssl-mode=VERIFY_CA&ssl-ca=CA":        "jobs:p@ss tcp h:3306 /shop signed",
 		"mysql://h?ssl-mode=DISABLED&ssl-mode=REQUIRED": "jobs:p@ss tcp h:3306 /shop required",
 		"mysql://h?sls-mode=REQUIRED":                   "refused",
 		"mysql://h?tls-version=TLSv1.3":                 "refused",
@@ -64,7 +65,7 @@ func TestSettings(t *testing.T) {
 		"jdbc:mariadb://h/x?user=a&password=c%26":                             "a:c%26 tcp h:3306 /x optional",
 		"jdbc:mysql://h?useSSL=false":                                         "jobs:p@ss tcp h:3306 /shop none",
 		"jdbc:mysql://h?useSSL=true&enabledTLSProtocols=TLSv1.2":              "jobs:p@ss tcp h:3306 /shop required",
-		"jdbc:mysql://h?useSSL=true&verifyServerCertificate=true":             "jobs:p@ss tcp h:3306 /shop signed",
+		"jdbc:mysql://h?useSSL=true&verifyServerCertificate=true":             "jobs:p@ss tcp h:3306 /shop verified",
 		"jdbc:mysql://h?useSSL=false&sslMode=VERIFY_IDENTITY":                 "jobs:p@ss tcp h:3306 /shop verified",
 		"jdbc:mariadb://h?useSsl=true":                                        "jobs:p@ss tcp h:3306 /shop verified",
 		"jdbc:mariadb://h?useSsl=true&trustServerCertificate=true":            "jobs:p@ss tcp h:3306 /shop required",
@@ -154,6 +155,9 @@ func TestURLOfHolder(t *testing.T) {
 		"mysql+pymysql://h/x?ssl-mode=VERIFY_CA&ssl-ca=/c":                   {py + "h:3306/x?ssl_ca=%2Fc&ssl_check_hostname=false", py + "h:3306/x?ssl_ca=%2Fc&ssl_check_hostname=false"},
 		"mysql2://h/x?pool=5&password=secret":                                {"mysql2://u:p@h:3306/x?pool=5", py + "h:3306/x"},
 		"jdbc:mariadb://h/x?user=a&password=secret&sessionVariables=a=1,b=2": {"jdbc:mariadb://h:3306/x?sessionVariables=a=1,b=2&user=u&password=p", py + "h:3306/x"},
+		"mysql://h/x?ssl-mode=VERIFY_CA": {
+			"mysql://u:p@h:3306/x?ssl-mode=VERIFY_CA", py + "h:3306/x?ssl_capath=%2Fetc%2Fssl%2Fcerts&ssl_check_hostname=true",
+		},
 		"a:secret@tcp(h)/x?tls=true&charset=utf8mb4,utf8": {
 			"u:p@tcp(h:3306)/x?tls=true&charset=utf8mb4,utf8", py + "h:3306/x?charset=utf8mb4&ssl_capath=%2Fetc%2Fssl%2Fcerts&ssl_check_hostname=true",
 		},

@@ -154,7 +154,36 @@ func (s *settings) tlsFiles() certs.Files {
 	return files
 }
 
+// tlsMode returns the mode that fencekv follows. Anybody can get a certificate from one of the system's CAs, so with
+// those only the host name identifies the server.
 func (s *settings) tlsMode() tlsMode {
+	mode := s.askedTLSMode()
+	if mode == verifyCA && s.trustsSystem() {
+		return verifyIdentity
+	}
+	return mode
+}
+
+// trustsSystem reports whether the options name no CA.
+func (s *settings) trustsSystem() bool { return s.tlsFiles().CA == "" && s.tls.caDirs == "" }
+
+// certificateAdvice says what to set if err is the refusal of the server's certificate. Otherwise it is empty.
+func (s *settings) certificateAdvice(err error) string {
+	_, otherName := errors.AsType[x509.HostnameError](err)
+	_, otherCA := errors.AsType[x509.UnknownAuthorityError](err)
+	switch {
+	case otherName && s.askedTLSMode() == verifyCA:
+		return "Without ssl-ca, VERIFY_CA also checks the host name. Add ssl-ca=FILE with the server's CA to the URL, or use a name from its certificate"
+	case otherName:
+		return "Use a name from the server's certificate, or add ssl-mode=VERIFY_CA and ssl-ca=FILE with its own CA to the URL"
+	case otherCA:
+		return "Give the server's CA in the URL, as ssl-ca=FILE"
+	}
+	return ""
+}
+
+// askedTLSMode returns the mode that the options ask for.
+func (s *settings) askedTLSMode() tlsMode {
 	t, files := s.tls, s.tlsFiles()
 	if t.mode != unstated {
 		return max(t.mode, t.atLeast)

@@ -55,7 +55,7 @@ func (d *Database) SQLAlchemyURL(a Account) string {
 		set("ssl_cert", files.Cert)
 		set("ssl_key", files.Key)
 		set("ssl_check_hostname", map[bool]string{true: "true", false: "false"}[mode == verifyIdentity])
-		if mode >= verifyCA && files.CA == "" && s.tls.caDirs == "" {
+		if mode >= verifyCA && s.trustsSystem() {
 			set("ssl_ca", d.env("SSL_CERT_FILE"))
 			set("ssl_capath", cmp.Or(d.env("SSL_CERT_DIR"), "/etc/ssl/certs"))
 		} else if mode >= verifyCA {

@@ -2,6 +2,7 @@ package pgguard
 
 import (
 	"context"
+	"crypto/x509"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -67,9 +68,22 @@ func Connect(ctx context.Context, url string, warn func(string)) (*Database, err
 		if refusal, answered := errors.AsType[*pgconn.PgError](err); answered { // err lists each attempt
 			return nil, fmt.Errorf("the database %q refuses the role %q: %w", config.Database, config.User, refusal)
 		}
-		return nil, fmt.Errorf("%w\nName the database with a URL, or with PGHOST, PGDATABASE and PGUSER", err)
+		return nil, fmt.Errorf("%w\n%s", err, connectAdvice(err))
 	}
 	return d, nil
+}
+
+// connectAdvice says what to set if no server has responded to a login.
+func connectAdvice(err error) string {
+	_, otherName := errors.AsType[x509.HostnameError](err)
+	_, otherCA := errors.AsType[x509.UnknownAuthorityError](err)
+	switch {
+	case otherName:
+		return "Use a name from the server's certificate, or sslmode=verify-ca with the file of its own CA in sslrootcert or PGSSLROOTCERT"
+	case otherCA:
+		return "Give the file of the server's CA in sslrootcert or PGSSLROOTCERT"
+	}
+	return "Name the database with a URL, or with PGHOST, PGDATABASE and PGUSER"
 }
 
 // dropLibpqSettings handles the settings of libpq that pgx would send to the server. It ignores those that

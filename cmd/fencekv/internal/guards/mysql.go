@@ -38,7 +38,8 @@ an argument, so prefer the variables.
 ` + help.Details + `
 A URL can have the options socket, ssl-ca, ssl-cert, ssl-key and ssl-mode:
 DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY. The default is the
-last one with ssl-ca, and otherwise PREFERRED.
+last one with ssl-ca, and otherwise PREFERRED. Without ssl-ca, VERIFY_CA trusts
+the system's CAs, and so it checks the host name too.
 
 You can also pass the URL that your program has for SQLAlchemy, Django, JDBC,
 Prisma, Rails, Node.js, MySQL Shell or Go. fencekv follows its options for the
