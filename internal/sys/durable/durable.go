@@ -36,12 +36,35 @@ func NewFile(path string, mode os.FileMode, write func(*os.File) error) (*File, 
 	}
 	err = write(file)
 	if err == nil {
-		err = errors.Join(file.Chmod(mode), file.Sync())
+		err = errors.Join(setMode(file, path, mode), file.Sync())
 	}
 	if err = errors.Join(err, file.Close()); err != nil {
 		return nil, errors.Join(err, os.Remove(file.Name()))
 	}
 	return &File{file.Name(), path}, nil
+}
+
+// setMode gives the new file for path its mode. It skips a chmod that changes nothing, because SMB shares and other
+// file systems refuse them all. Any other refusal is an error, or the file would have the wrong readers.
+func setMode(file modeFile, path string, mode os.FileMode) error {
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	if info.Mode() == mode {
+		return nil
+	}
+	if err := file.Chmod(mode); err != nil {
+		return fmt.Errorf("%s would have mode %04o instead of %04o: %w\nIf its file system has fixed modes, mount it with that one, as with file_mode=%04o",
+			path, uint32(info.Mode().Perm()), uint32(mode), err, uint32(mode))
+	}
+	return nil
+}
+
+// modeFile is the part of an os.File that setMode needs.
+type modeFile interface {
+	Stat() (os.FileInfo, error)
+	Chmod(os.FileMode) error
 }
 
 // Replace gives the new file its name.
@@ -92,15 +115,23 @@ func MakeDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("make directory: %w", err)
 	}
-	if err := os.Chmod(dir, 0o700); err != nil {
-		if info, failed := os.Stat(dir); failed == nil && errors.Is(err, os.ErrPermission) {
-			if owner, _, ok := platform.Owner(info); ok && owner != os.Geteuid() {
-				return &ForeignDirError{Dir: dir, Owner: owner}
-			}
-		}
+	info, err := os.Stat(dir)
+	if err != nil {
+		return fmt.Errorf("make directory: %w", err)
+	}
+	owner, _, hasOwner := platform.Owner(info)
+	foreign := hasOwner && owner != os.Geteuid()
+	if info.Mode().Perm() == 0o700 && !foreign {
+		return nil // see setMode
+	}
+	switch err := os.Chmod(dir, 0o700); {
+	case err == nil:
+		return nil
+	case foreign && errors.Is(err, os.ErrPermission):
+		return &ForeignDirError{Dir: dir, Owner: owner}
+	default:
 		return fmt.Errorf("make directory private: %w", err)
 	}
-	return nil
 }
 
 // ForeignDirError means that a directory belongs to another user, as the root of a volume often does.
