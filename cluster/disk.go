@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -29,6 +30,8 @@ import (
 //
 // The free space need not show a quota, and the mark may be 0. So a node also counts as full from an append that has
 // failed, until it can reserve space again. Clients' writes can't test that, because each failure costs an election.
+//
+// A node that has lost its files is as unfit to lead as a full one. If too many are, see checkDurable.
 type diskGuard struct {
 	life      *lifetime.Lifetime
 	members   *roster.Membership
@@ -41,6 +44,7 @@ type diskGuard struct {
 	freeSpace  func() (uint64, error)
 	mark       uint64        // bytes of free space below which a node counts as full; 0 for never
 	checkSpace func() error  // see storage.Stores; may be nil
+	checkFiles func() error  // see watchFiles
 	alarm      chan struct{} // makes run call checkSpace at once; holds one
 
 	// Owned by run.
@@ -51,6 +55,8 @@ type diskGuard struct {
 
 	own  atomic.Pointer[space]  // this node's when last measured; nil before
 	full atomic.Pointer[string] // why the store may not grow, while this node leads; nil if it may
+
+	volatile atomic.Bool // a commit of this node, if it leads, would not be in the files of a majority
 }
 
 // space is the free disk space of one node.
@@ -58,10 +64,21 @@ type space struct {
 	name string
 	free uint64 // bytes
 	low  bool   // below the mark, or not yet a quarter above it again, or without space for the log
+	lost bool   // its files are gone or replaced; free and low then mean nothing
 }
+
+// lostSpace is the free space by which a node says that it has lost its files. It also says that it is low, so a leader
+// before 0.10.0 takes it for full.
+const lostSpace = math.MaxUint64
+
+// fits reports whether a node can store more.
+func (s space) fits() bool { return !s.low && !s.lost }
 
 // describe says why a node counts as full.
 func (g *diskGuard) describe(s space) string {
+	if s.lost {
+		return s.name + " has lost its files"
+	}
 	if s.free >= g.mark+g.mark/4 {
 		return s.name + " has no space for its log"
 	}
@@ -108,18 +125,20 @@ func (g *diskGuard) raiseAlarm() {
 // run measures the free space every second. While this node leads, it also decides whether the
 // store may grow. The mark leaves enough space for what is written in between.
 func (g *diskGuard) run() {
+	lossLog := g.log.With("advice", trouble.FilesLost.Advice)
 	for alarmed := false; ; {
-		if alarmed || g.refusal.Load() != nil {
-			g.updateRefusal()
-		}
-		g.measure()
-		if g.refusal.Load() != nil {
-			g.warnOthers()
+		lost := g.checkFiles()
+		g.troubles.Check(lossLog, trouble.FilesLost, "", lost)
+		if lost == nil {
+			g.updateSpace(alarmed)
+		} else {
+			g.noteLost()
 		}
 		if g.members.Leads() {
 			g.updateFull()
 		} else {
 			g.full.Store(nil)
+			g.volatile.Store(lost != nil) // in case it leads before the next round
 		}
 		select {
 		case <-g.alarm:
@@ -130,6 +149,24 @@ func (g *diskGuard) run() {
 			return
 		}
 	}
+}
+
+// updateSpace measures this node's space, and warns the others if it has none for the log.
+func (g *diskGuard) updateSpace(alarmed bool) {
+	if alarmed || g.refusal.Load() != nil {
+		g.updateRefusal()
+	}
+	g.measure()
+	if g.refusal.Load() != nil {
+		g.warnOthers()
+	}
+}
+
+// noteLost replaces updateSpace while files are lost. Failed appends are no sign of a full disk then, and a trial file
+// would be in a directory that may be another's.
+func (g *diskGuard) noteLost() {
+	g.troubles.End(trouble.DiskFull, "")
+	g.own.Store(&space{name: NameOf(g.members.Self), free: g.free, lost: true})
 }
 
 // updateRefusal finds out whether the disk has space for the log.
@@ -191,25 +228,27 @@ func (g *diskGuard) updateFull() {
 	own := *g.own.Load()
 	var low []string
 	var roomy []raftfix.Server // other voters that have space
-	if own.low {
+	if !own.fits() {
 		low = append(low, g.describe(own))
 	}
-	for i, s := range roster.AskAll(others, g.spaceOf) {
+	spaces := roster.AskAll(others, g.spaceOf)
+	g.volatile.Store(lacksFiles(append(slices.Clip(spaces), &own)))
+	for i, s := range spaces {
 		switch {
 		case s == nil:
-		case s.low:
+		case !s.fits():
 			low = append(low, g.describe(*s))
 		default:
 			roomy = append(roomy, others[i])
 		}
 	}
 	withSpace := len(roomy)
-	if !own.low {
+	if own.fits() {
 		withSpace++
 	}
 	majority := withSpace > len(voters)/2
 	switch {
-	case len(low) == 0, majority && !own.low:
+	case len(low) == 0, majority && own.fits():
 		g.full.Store(nil)
 		return
 	case majority && g.transferLeadership(roomy):
@@ -218,8 +257,30 @@ func (g *diskGuard) updateFull() {
 	slices.Sort(low)
 	why := strings.Join(low, ", ")
 	if g.full.Swap(&why) == nil {
-		g.log.Warn("too little disk space: writes are refused", "because", why)
+		g.log.Warn(refusalMessage(g.volatile.Load()), "because", why)
 	}
+}
+
+func refusalMessage(volatile bool) string {
+	if volatile {
+		return "too few voters have their files: changes are refused"
+	}
+	return "too little disk space: writes are refused"
+}
+
+// lacksFiles reports whether a commit would depend on a voter that has lost its files. A silent voter is nil.
+func lacksFiles(voters []*space) bool {
+	var lost, intact int
+	for _, s := range voters {
+		switch {
+		case s == nil:
+		case s.lost:
+			lost++
+		default:
+			intact++
+		}
+	}
+	return lost > 0 && intact <= len(voters)/2
 }
 
 // transferLeadership reports whether one of the servers took over.
@@ -229,14 +290,18 @@ func (g *diskGuard) transferLeadership(to []raftfix.Server) bool {
 	if _, err := g.transfers.ToOneOf(ctx, to, raftfix.Stays); err != nil {
 		return false
 	}
-	g.log.Info("too little disk space: leadership transferred")
+	if g.own.Load().lost {
+		g.log.Info("files are lost: leadership transferred")
+	} else {
+		g.log.Info("too little disk space: leadership transferred")
+	}
 	return true
 }
 
 // withSpace returns those of the other voters that have the space to lead.
 func (g *diskGuard) withSpace(voters []raftfix.Server) (roomy []raftfix.Server) {
 	for i, s := range roster.AskAll(voters, g.spaceOf) {
-		if s != nil && !s.low {
+		if s != nil && s.fits() {
 			roomy = append(roomy, voters[i])
 		}
 	}
@@ -260,6 +325,7 @@ func (g *diskGuard) spaceOf(v raftfix.Server) *space {
 	if d.Close() != nil {
 		return nil
 	}
+	s.lost = s.low && s.free == lostSpace
 	return s
 }
 
@@ -268,6 +334,9 @@ func (g *diskGuard) serve() []byte {
 	s := g.own.Load()
 	if s == nil {
 		s = new(space)
+	}
+	if s.lost {
+		s = &space{free: lostSpace, low: true}
 	}
 	var e codec.Encoder
 	e.Uint(s.free)

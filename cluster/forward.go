@@ -70,7 +70,9 @@ func (p *proposer) forwardTo(tenure context.Context, leader raftfix.Server, dead
 	f := &forwarded{tenure: tenure}
 	f.pending = p.peers.Start(leader, roster.MethodPropose, encodeForwarded(c, patience), func(reply []byte, err error) {
 		p.life.Calls.Finish(&f.Deadline)
-		done(f.outcome(reply, err))
+		decision, err := f.outcome(reply, err)
+		p.disk.explainNotReady(err)
+		done(decision, err)
 	})
 	p.life.Calls.Add(&f.Deadline, f, deadline)
 	f.withdrawIfReplaced()

@@ -95,7 +95,7 @@ func newNode(cfg Config) *Node {
 	n.disk = &diskGuard{
 		life: life, members: members, peers: peers, transfers: n.transfers,
 		heartbeat: heartbeat, log: log, troubles: n.troubles, freeSpace: cfg.FreeSpace, mark: cfg.StorageLow,
-		checkSpace: cfg.Stores.CheckSpace, alarm: make(chan struct{}, 1),
+		checkSpace: cfg.Stores.CheckSpace, checkFiles: watchFiles(cfg), alarm: make(chan struct{}, 1),
 	}
 	n.rivals = &discovery.Rivals{
 		Life: life, Members: members, Store: store, Stable: cfg.Stores.Stable, StoreAt: n.storeAt, URLs: cfg.otherURLs(),

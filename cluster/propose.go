@@ -83,6 +83,9 @@ func (p *proposer) checkCommit(c *fsm.Command) error {
 	if err := CheckLevel(c.Op, p.store.Head.Load().Level); err != nil {
 		return err
 	}
+	if err := p.disk.checkDurable(c.Op); err != nil {
+		return err
+	}
 	return p.disk.checkGrowth(c.Op)
 }
 

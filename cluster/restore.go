@@ -215,7 +215,7 @@ func (r *restorer) proposeUntilDecided(ctx context.Context, c *fsm.Command) (fsm
 			return d, err
 		}
 		unknown = unknown || failed.Unknown
-		if failed.Reason == Conflict || failed.Reason == StorageLow { // waiting would not help
+		if failed.Reason == Conflict || failed.Reason == StorageLow || errors.Is(err, ErrFilesLost) { // waiting would not help
 			return d, &Error{Reason: failed.Reason, Unknown: unknown, Err: failed.Err}
 		}
 		select {

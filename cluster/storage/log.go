@@ -33,9 +33,12 @@ type checkedLog struct {
 	inner raft.LogStore
 	name  string // path of the store, for errors
 	fault *firstFault
+	own   *ownFiles // nil until the stores are open, like files
+	files *walFiles
 
 	writing sync.Mutex // held during each change of the log
 	ended   bool       // no more changes; guarded by writing
+	broken  error      // a fault that waits, see failChange; guarded by writing
 }
 
 var errLogEnded = errors.New("log store is closed")
@@ -80,7 +83,11 @@ func (c *checkedLog) StoreLogs(logs []*raft.Log) error {
 			return err
 		}
 	}
-	return c.raiseUnlessExpected(c.store(logs))
+	err := c.store(logs)
+	if !isExpected(err) {
+		c.failChange(err)
+	}
+	return err
 }
 
 // DeleteRange deletes the entries low to high, which are at one end of the log.
@@ -88,11 +95,36 @@ func (c *checkedLog) StoreLogs(logs []*raft.Log) error {
 // Here even a full disk is a fault. raft-wal may have recorded that its last segment is gone, and
 // failed to create the next one. It would then append to the old file, and delete that at its next start.
 func (c *checkedLog) DeleteRange(low, high uint64) error {
+	if err := c.own.checkDir(); err != nil { // a deletion may need a new segment
+		return err
+	}
 	err := c.remove(low, high)
 	if err != nil && !errors.Is(err, errLogEnded) {
-		c.fault.raise(err)
+		c.failChange(err)
 	}
 	return err
+}
+
+// failChange raises the fault of a change. While files are lost, the node must keep its memory, so the log only refuses
+// all further changes. The first of them after the files are back raises the fault.
+func (c *checkedLog) failChange(err error) {
+	if c.own.check() == nil {
+		c.fault.raise(err)
+		return
+	}
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	if c.broken == nil {
+		c.broken = fmt.Errorf("an earlier change has failed: %v", err) // not wrapped, so that it is never expected
+	}
+}
+
+// checkWritable refuses a change. Callers hold c.writing.
+func (c *checkedLog) checkWritable() error {
+	if c.broken == nil && c.ended {
+		return errLogEnded
+	}
+	return c.broken
 }
 
 // IsMonotonic implements raft.MonotonicLogStore: it tells Raft whether gaps are forbidden.
@@ -139,11 +171,11 @@ func (c *checkedLog) store(logs []*raft.Log) (err error) {
 	defer containDamage(c.name, &err)
 	c.writing.Lock()
 	defer c.writing.Unlock()
-	if c.ended {
-		return errLogEnded
+	if err := c.checkWritable(); err != nil {
+		return err
 	}
 	if err := c.inner.StoreLogs(logs); err != nil {
-		return fmt.Errorf("store entries in log %s: %w", c.name, err)
+		return fmt.Errorf("store entries in log %s: %w", c.name, c.files.explain(err))
 	}
 	return nil
 }
@@ -152,8 +184,8 @@ func (c *checkedLog) remove(low, high uint64) (err error) {
 	defer containDamage(c.name, &err)
 	c.writing.Lock()
 	defer c.writing.Unlock()
-	if c.ended {
-		return errLogEnded
+	if err := c.checkWritable(); err != nil {
+		return err
 	}
 	if err := c.inner.DeleteRange(low, high); err != nil {
 		c.ended = true // Raft may still run for a moment

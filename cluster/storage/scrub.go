@@ -18,6 +18,9 @@ func (s *Stores) Scrub(index uint64) (clean bool, err error) {
 	if s.scrub == nil {
 		return true, nil
 	}
+	if err := s.own.checkDir(); err != nil {
+		return false, err
+	}
 	return s.scrub(index)
 }
 
@@ -63,8 +66,12 @@ func (s *sealedSnapshots) removeBefore(index uint64) error {
 // finished returns the index of each snapshot by its directory, even if it cannot be read. The name of the
 // directory has it: term, index and time, separated by dashes.
 func (s *sealedSnapshots) finished() map[string]uint64 {
-	indexes := make(map[string]uint64)
 	entries, _ := os.ReadDir(s.dir)
+	return s.finishedAmong(entries)
+}
+
+func (s *sealedSnapshots) finishedAmong(entries []os.DirEntry) map[string]uint64 {
+	indexes := make(map[string]uint64)
 	for _, entry := range entries {
 		name := entry.Name()
 		var term, index, ms uint64

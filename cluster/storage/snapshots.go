@@ -30,6 +30,7 @@ type sealedSnapshots struct {
 	inner  *raft.FileSnapshotStore
 	dir    string // …/snapshots
 	logger hclog.Logger
+	own    *ownFiles // nil until the stores are open
 }
 
 // openSnapshots opens base/snapshots and removes snapshots that a crash has left unfinished.
@@ -62,6 +63,9 @@ func openSnapshots(base string, retain int, logger hclog.Logger) (*sealedSnapsho
 func (s *sealedSnapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, trans raft.Transport,
 ) (raft.SnapshotSink, error) {
+	if err := s.own.checkDir(); err != nil { // Raft would make the directory again
+		return nil, err
+	}
 	sink, err := s.inner.Create(version, index, term, configuration, configurationIndex, trans)
 	if err != nil {
 		return nil, err
@@ -159,6 +163,28 @@ func (s *sealedSnapshots) newest() uint64 {
 		newest = max(newest, index)
 	}
 	return newest
+}
+
+// snapshotFile is the content of a snapshot that ends at index.
+type snapshotFile struct {
+	index uint64
+	path  string
+}
+
+// newestPresent returns the newest snapshot that has its content, or the zero value. Unlike newest, it reports a
+// directory that can't be read.
+func (s *sealedSnapshots) newestPresent() (newest snapshotFile, err error) {
+	entries, err := os.ReadDir(s.dir)
+	if err != nil && !isGone(err) {
+		return newest, err
+	}
+	for dir, index := range s.finishedAmong(entries) {
+		path := filepath.Join(dir, "state.bin")
+		if _, err := os.Stat(path); !isGone(err) && index > newest.index {
+			newest = snapshotFile{index, path}
+		}
+	}
+	return newest, nil
 }
 
 func (s *sealedSnapshots) verifySeal(meta *raft.SnapshotMeta) error {

@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+	"github.com/hashicorp/raft-wal/fs"
 
 	"github.com/fencekv/fencekv/internal/sys/dirkeys"
 	"github.com/fencekv/fencekv/internal/sys/durable"
@@ -103,6 +104,7 @@ type Stores struct {
 
 	recent *recentLog                       // nil for stores in memory
 	fault  *firstFault                      // nil for stores in memory
+	own    *ownFiles                        // nil for stores in memory
 	scrub  func(index uint64) (bool, error) // nil for stores in memory
 	close  []func() error                   // steps of Close, run from the last to the first
 }
@@ -116,6 +118,14 @@ func (s *Stores) OnFault(report func(error)) {
 		s.fault.notify(report)
 	}
 }
+
+// CheckFiles names a file that somebody has deleted, moved or replaced since Open, so that the next start would miss it.
+// Call it regularly. Meanwhile a failed change of the log is no fault, because the node may have the last copy of the
+// data in its memory.
+func (s *Stores) CheckFiles() error { return s.own.check() }
+
+// NeedsSnapshot reports whether the last CheckFiles has only missed files that a new snapshot would make unnecessary.
+func (s *Stores) NeedsSnapshot() bool { return s.own != nil && s.own.incomplete.Load() }
 
 // EndReplay frees the log entries that Open has kept in memory. Call it when they are applied.
 func (s *Stores) EndReplay() {
@@ -181,7 +191,13 @@ func (s *Stores) open(cfg Config) error {
 		return err
 	}
 	watch := newWatchdog(cfg.raftPath(), cfg.StallLimit, fault.raise)
-	wal, err := openWAL(cfg.raftPath("wal"), stable, cfg, &watch.logSteps)
+	own, err := openOwnFiles(cfg)
+	if err != nil {
+		return err
+	}
+	s.close = append(s.close, own.close)
+	files := &walFiles{VFS: fs.New(), steps: &watch.logSteps, own: own}
+	wal, err := openWAL(cfg.raftPath("wal"), stable, cfg, files)
 	if err != nil {
 		return fmt.Errorf("open log store: %w", err)
 	}
@@ -214,6 +230,7 @@ func (s *Stores) open(cfg Config) error {
 		return fmt.Errorf("void record of log end: %w", err)
 	}
 
+	own.snapshots, snapshots.own, log.own, log.files, s.own = snapshots, own, own, files, own
 	go watch.run()
 	s.recent.LogStore = watchedLog{inner: log, watch: watch}
 	s.Log = s.recent
@@ -374,15 +391,19 @@ func (f *firstFault) raise(err error) {
 // knows what is on the disk. If an fsync fails, the next one may succeed without writing the lost
 // data (Rebello et al., "Can Applications Recover from fsync Failures?", USENIX ATC 2020).
 func (f *firstFault) raiseUnlessExpected(err error) error {
-	for _, bearable := range []error{syscall.ENOSPC, syscall.EDQUOT, raftboltdb.ErrKeyNotFound, raft.ErrLogNotFound, errLogEnded} {
-		if errors.Is(err, bearable) {
-			return err
-		}
-	}
-	if err != nil {
+	if !isExpected(err) {
 		f.raise(err)
 	}
 	return err
+}
+
+func isExpected(err error) bool {
+	for _, bearable := range []error{nil, syscall.ENOSPC, syscall.EDQUOT, raftboltdb.ErrKeyNotFound, raft.ErrLogNotFound, errLogEnded} {
+		if errors.Is(err, bearable) {
+			return true
+		}
+	}
+	return false
 }
 
 // holdsData reports whether dir contains a directory, or a file that is not empty, whose name

@@ -9,27 +9,25 @@ import (
 	"hash/crc32"
 	"os"
 	"path/filepath"
-	"sync/atomic"
 	"time"
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	wal "github.com/hashicorp/raft-wal"
-	"github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
 )
 
 // openWAL opens the segments of the log in dir, or creates the first one. The caller holds the
 // lock of the stable store.
-func openWAL(dir string, stable *checkedStable, cfg Config, steps *atomic.Uint64) (log *wal.WAL, err error) {
+func openWAL(dir string, stable *checkedStable, cfg Config, files *walFiles) (log *wal.WAL, err error) {
 	defer containDamage(dir, &err)
 	meta := walMeta{stable: stable}
 	if err := prepareWALTail(dir, meta); err != nil {
 		return nil, err
 	}
 	log, err = wal.Open(dir,
-		wal.WithMetaStore(countedMeta{meta, steps}),
-		wal.WithSegmentFiler(segment.NewFiler(dir, walFiles{fs.New(), steps})),
+		wal.WithMetaStore(countedMeta{meta, files.steps}),
+		wal.WithSegmentFiler(segment.NewFiler(dir, files)),
 		wal.WithLogger(cfg.Logger.Named("wal")),
 		wal.WithSegmentSize(cfg.segmentSize))
 	if errors.Is(err, wal.ErrCorrupt) || errors.Is(err, os.ErrNotExist) {

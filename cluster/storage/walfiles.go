@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -14,17 +16,26 @@ import (
 type walFiles struct {
 	types.VFS
 	steps *atomic.Uint64 // see Watchdog.logSteps
+	own   *ownFiles
+
+	// notCreated is why the newest Create has failed. raft-wal only logs that, and then says that its segment is sealed.
+	notCreated atomic.Pointer[error]
 }
 
 // Create implements types.VFS. On Windows it leaves out the sync of the directory, which is refused there. A
 // power cut can then lose a whole segment, so only the node of package clienttest runs on Windows.
-func (w walFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
-	file, err := w.VFS.Create(dir, name, size)
+func (w *walFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
+	var file types.WritableFile
+	err := w.own.checkDir()
+	if err == nil {
+		file, err = w.VFS.Create(dir, name, size)
+	}
 	if err != nil {
+		w.notCreated.Store(&err)
 		return nil, err
 	}
 	if !platform.Windows {
-		return walFile{file, w.steps}, nil
+		return w.watch(dir, name, file), nil
 	}
 	if err := file.Close(); err != nil {
 		return nil, err
@@ -33,32 +44,79 @@ func (w walFiles) Create(dir, name string, size uint64) (types.WritableFile, err
 }
 
 // OpenWriter implements types.VFS.
-func (w walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
+func (w *walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 	file, err := w.VFS.OpenWriter(dir, name)
 	if err != nil {
 		return nil, err
 	}
-	return walFile{file, w.steps}, nil
+	return w.watch(dir, name, file), nil
+}
+
+// OpenReader implements types.VFS.
+func (w *walFiles) OpenReader(dir, name string) (types.ReadableFile, error) {
+	file, err := os.Open(filepath.Join(dir, name))
+	if err != nil {
+		return nil, err
+	}
+	w.own.holdSegment(file.Name(), file)
+	return file, nil
+}
+
+func (w *walFiles) watch(dir, name string, file types.WritableFile) *walFile {
+	held := w.own.holdSegment(filepath.Join(dir, name), file.(openFile)) // raft-wal's files wrap an os.File
+	return &walFile{WritableFile: file, steps: w.steps, held: held}
+}
+
+// explain adds the cause to raft-wal's refusal of a sealed segment. It doesn't wrap the cause, because raft-wal never
+// tries again. So even a full disk is a fault.
+func (w *walFiles) explain(err error) error {
+	if w == nil || !errors.Is(err, types.ErrSealed) {
+		return err
+	}
+	if cause := w.notCreated.Load(); cause != nil {
+		return fmt.Errorf("the next segment could not be created: %v", *cause)
+	}
+	return err
 }
 
 // Delete implements types.VFS. Unlike raft-wal it does not sync the directory, because all writes would wait for
 // one sync per file. The list of segments is already on disk, so the next start deletes a file that a power cut
 // brings back. Only Scrub needs more, and syncs once.
-func (w walFiles) Delete(dir, name string) error {
+func (w *walFiles) Delete(dir, name string) error {
 	defer w.steps.Add(1)
-	return os.Remove(filepath.Join(dir, name))
+	path := filepath.Join(dir, name)
+	w.own.dropSegment(path)
+	if err := w.own.checkDir(); err != nil {
+		return err
+	}
+	return os.Remove(path)
 }
 
-// walFile is a segment that counts its syncs.
+// walFile is a segment that counts its syncs, and marks how far they reach. raft-wal writes and syncs under one lock.
 type walFile struct {
 	types.WritableFile
-	steps *atomic.Uint64
+	steps   *atomic.Uint64
+	held    *heldFile
+	written *fileMark // the end of the last complete write
+}
+
+// WriteAt implements types.WritableFile.
+func (f *walFile) WriteAt(batch []byte, offset int64) (int, error) {
+	n, err := f.WritableFile.WriteAt(batch, offset)
+	if last := n - walFrameHeader; err == nil && last >= 0 {
+		f.written = &fileMark{offset + int64(last), [walFrameHeader]byte(batch[last:])}
+	}
+	return n, err
 }
 
 // Sync implements types.WritableFile.
-func (f walFile) Sync() error {
+func (f *walFile) Sync() error {
 	defer f.steps.Add(1)
-	return f.WritableFile.Sync()
+	if err := f.WritableFile.Sync(); err != nil {
+		return err
+	}
+	f.held.synced.Store(f.written)
+	return nil
 }
 
 // countedMeta is a list of segments that counts its commits.

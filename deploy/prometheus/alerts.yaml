@@ -41,6 +41,15 @@ groups:
           summary: "The nodes of cluster {{ $labels.cluster }} are several clusters, which may grant the same locks."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvTwoClusters.md
 
+      # It doesn't wait, because a restart may end the last copy of the data.
+      - alert: FencekvFilesLost
+        expr: fencekv_troubles{kind="files-lost"} > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "Files of {{ $labels.instance }} are gone or replaced: back up now, and restart no node before that."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvFilesLost.md
+
       - alert: FencekvNodeDown
         expr: up{job=~"fencekv.*"} == 0
         for: 3m

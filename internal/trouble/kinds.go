@@ -80,6 +80,11 @@ var (
 		"disk-full", "the disk has no space for the log",
 		"Enlarge the volume or its quota, or remove other files from it. Delete nothing in the data directory.", hclog.Error, 0,
 	}
+	FilesLost = Kind{
+		"files-lost", "files of the data directory are gone or replaced: back up now",
+		"Don't restart any node yet, because its memory may be the last copy. Run `fencekv backup FILE`, with --stale if there is no leader. " +
+			"If the directory was only moved, move it back. Otherwise replace this node. If most voters have lost files, restore the backup into a new cluster.", hclog.Error, 0,
+	}
 	Memory = Kind{
 		"memory", "--max-size does not fit this node's memory, so the node can be killed before the store is full",
 		"Give the node seven times --max-size in memory, or lower --max-size on every node.", hclog.Warn, 0,
@@ -132,7 +137,7 @@ var (
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	return []Kind{Connections, Handshakes, Processor, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, DNS, Snapshot, Backup, Unrestored, FreeSpace, DiskFull, Memory, CatchUp, Expiry, Clock, Certificate, AuditLog, AuditGap, Profiles, Logins, Issuer, SignOn, NameClaim}
+	return []Kind{Connections, Handshakes, Processor, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, DNS, Snapshot, Backup, Unrestored, FreeSpace, DiskFull, FilesLost, Memory, CatchUp, Expiry, Clock, Certificate, AuditLog, AuditGap, Profiles, Logins, Issuer, SignOn, NameClaim}
 }
 
 // IsSplit reports whether the named kind means that there are two clusters in the place of one.

@@ -146,6 +146,11 @@ func (s *Set) Current() (all []Condition) {
 	return all
 }
 
+// Holds reports whether a condition of a kind holds now.
+func (s *Set) Holds(kind Kind) bool {
+	return slices.ContainsFunc(s.Current(), func(c Condition) bool { return c.Kind == kind })
+}
+
 // values joins some of the values of a line's fields.
 func values(args []any, wanted func(value any) bool) string {
 	var texts []string

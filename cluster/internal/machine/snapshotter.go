@@ -37,6 +37,8 @@ type Snapshotter struct {
 
 	Failures  atomic.Uint64 // snapshots that could not be taken
 	scrubbing scrubbing
+
+	nextRepair time.Duration // by Elapsed; owned by the goroutine of Run
 }
 
 // Run takes snapshots until the node stops. With few writes the size of the log never asks for
@@ -55,6 +57,7 @@ func (c *Snapshotter) Run() {
 		case <-c.Store.Backlog.long:
 		}
 		c.Scrub()
+		c.repair()
 		behind, head := &c.Store.Backlog, c.Store.Head.Load()
 		old := head.Index > behind.index.Load() && c.Elapsed()-newest >= snapshotMaxAge
 		if !old && !behind.due(head, c.LeastEntries, stretch) {
@@ -86,6 +89,22 @@ func (c *Snapshotter) TakeSnapshot() error {
 		keep.Oldest, keep.Limit = math.MaxUint64, fmt.Sprintf("this leader has less than %d MiB free", needed>>20)
 	}
 	return c.Raft.TakeSnapshot(keep)
+}
+
+// repairPause is the least time between two snapshots that are only taken because files are missing.
+const repairPause = 20 * time.Second
+
+// repair makes up for segments and snapshots that somebody has deleted. A snapshot with no log behind it needs none of
+// them. The newest segment stays if an entry arrives meanwhile, so that may take several tries.
+func (c *Snapshotter) repair() {
+	if !c.Stores.NeedsSnapshot() || c.Elapsed() < c.nextRepair {
+		return
+	}
+	err := c.Raft.TakeSnapshot(raftfix.Retention{Oldest: math.MaxUint64, Limit: "files of the data directory were gone"})
+	if err != nil && !errors.Is(err, raftfix.ErrRaftShutdown) {
+		c.Log.Error("no snapshot has replaced the missing files", "error", err)
+	}
+	c.nextRepair = c.Elapsed() + repairPause
 }
 
 // scrubPause is the least time between two snapshots that are only taken to get rid of erased values.

@@ -17,6 +17,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/expiry"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/trouble"
 )
 
 // Checker finds out who sends a request, and whether they may. The rules are those of package fsm.
@@ -114,7 +115,20 @@ func (a *Checker) missesRevocations(c *call.Call, own *fsm.Access) bool {
 	if a.HasJustStarted() {
 		return true
 	}
-	return own.AccessControl() && a.limit > 0 && a.node.Age() > a.limit
+	return own.AccessControl() && a.limit > 0 && a.node.Age() > a.limit && !a.rescuesData(c)
+}
+
+// rescuesData reports whether c asks a node that has lost its files for a backup, or for the metrics that call for one.
+// That node may never be current again, and its admin socket is gone. All its data is older than any revocation that
+// it has missed.
+func (a *Checker) rescuesData(c *call.Call) bool {
+	node, ok := a.node.(interface{ Troubles() *trouble.Set })
+	if !ok || len(c.Needs) != 1 {
+		return false
+	}
+	right := c.Needs[0].Right
+	rescues := right == fsm.RightBackup || right == fsm.RightMetrics
+	return rescues && node.Troubles().Holds(trouble.FilesLost)
 }
 
 // HasJustStarted reports whether this node may not even know that access control is on.

@@ -98,8 +98,10 @@ func OfCluster(e *cluster.Error) *Problem {
 			p.Detail = e.Err.Error()
 		}
 	case cluster.NotReady:
-		if errors.Is(e, cluster.ErrStray) {
-			p.Detail = cluster.ErrStray.Error()
+		for _, cause := range []error{cluster.ErrStray, cluster.ErrFilesLost} {
+			if errors.Is(e, cause) {
+				p.Detail = cause.Error()
+			}
 		}
 	}
 	return p

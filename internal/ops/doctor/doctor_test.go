@@ -54,6 +54,9 @@ func TestChecks(t *testing.T) {
 			n.ready, n.Status.ServerID = false, n.Name
 			n.Status.Members = []wire.Member{{ServerID: "n1", RaftAddress: map[string]string{"n1": "new", "n2": "old"}[n.Name]}}
 		}},
+		{"quorum", Fail, "restart no node", 3, func(n *node) {
+			n.ready, n.Status.LeaderName, n.Status.Troubles = false, "", []wire.Trouble{{Kind: trouble.FilesLost.Name}}
+		}},
 		{"quorum", Fail, `right "metrics"`, 3, func(n *node) { n.Status, n.Member = nil, nil }},
 		{"quorum", Warn, "not sent to n1", 1, func(n *node) { n.Status, n.Withheld = nil, true }},
 		{"quorum", Warn, "fewer than 3", 1, func(n *node) { n.Member.Voter = false }},
@@ -125,6 +128,9 @@ func TestChecks(t *testing.T) {
 		{"quotas", Pass, "No prefix", 3, measures(`prefix_keys{prefix="app/"} 4`, `prefix_keys_limit{prefix="app/"} 5`)},
 		{"troubles", Warn, "On n1, for 2s: refused. -> Raise it.", 1, func(n *node) {
 			n.Status.Troubles = []wire.Trouble{{Kind: "connections", Message: "refused", Advice: "Raise it.", AgeMs: 2000}}
+		}},
+		{"troubles", Fail, "fencekv backup", 1, func(n *node) {
+			n.Status.Troubles = []wire.Trouble{{Kind: trouble.FilesLost.Name, Advice: trouble.FilesLost.Advice}}
 		}},
 		{"troubles", Fail, "Keys that n1 holds: 7.", 1, func(n *node) {
 			n.Status.Troubles, n.Status.Counts.Keys = []wire.Trouble{{Kind: "stray"}}, 7

@@ -7,7 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/sys/platform"
+	"github.com/fencekv/fencekv/internal/trouble"
 )
 
 func checkQuorum(c *Check, f *facts) string {
@@ -31,6 +33,8 @@ func checkQuorum(c *Check, f *facts) string {
 	majority := voters/2 + 1
 	missed := missedMoves(f)
 	switch {
+	case !f.commits() && slices.ContainsFunc(f.seen, hasLostFiles): // other advice could end the last copy of the data
+		c.add(Fail, "Back up now, and restart no node before that.", "The cluster commits no writes: see troubles.")
 	case !f.commits() && len(missed) > 0:
 		for _, finding := range missed {
 			c.add(Fail, moveAdvice, "No leader: %s.", finding)
@@ -65,6 +69,10 @@ func checkQuorum(c *Check, f *facts) string {
 	}
 	checkOneCluster(c, f)
 	return fmt.Sprintf("All %d voters are ready, and %s leads.", voters, leader)
+}
+
+func hasLostFiles(n node) bool {
+	return slices.ContainsFunc(n.Status.Troubles, func(t wire.Trouble) bool { return t.Kind == trouble.FilesLost.Name })
 }
 
 const moveAdvice = "If their addresses have changed, restart all nodes with a --peers that names the new ones."

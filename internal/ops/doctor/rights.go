@@ -46,6 +46,7 @@ var troubleSteps = map[string][]step{
 	trouble.Throttled.Name:    {changeAccess, finalize},
 	trouble.Stray.Name:        {backUp, addMember},
 	trouble.OtherCluster.Name: {backUp, removeMember, addMember},
+	trouble.FilesLost.Name:    {backUp, removeMember, addMember},
 	trouble.Backup.Name:       {restore},
 	trouble.Unrestored.Name:   {restore},
 	trouble.Logins.Name:       {showAccess},

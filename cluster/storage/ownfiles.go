@@ -1,0 +1,221 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+)
+
+// ownFiles notices that somebody has deleted, moved or replaced the files of open stores. Writes to an open file
+// succeed all the same, but the next start would not find them.
+//
+// Only proof counts as a loss. An error of the disk proves nothing. A nil ownFiles notices nothing.
+type ownFiles struct {
+	anchors   []*heldFile      // stable.db and the directory of the log. With them, the directory is this node's
+	snapshots *sealedSnapshots // set before the first check
+
+	overwritten atomic.Pointer[error] // for good, because stable.db may have been overwritten too
+	incomplete  atomic.Bool           // see Stores.NeedsSnapshot
+
+	mu       sync.Mutex           // never held during a call of the disk
+	segments map[string]*heldFile // by path; guarded by mu
+
+	checking       sync.Mutex   // held during check
+	newestSnapshot snapshotFile // that a check has seen; guarded by checking
+}
+
+// heldFile is an open file that should be at its path.
+type heldFile struct {
+	path string
+	file openFile
+
+	// comparable is false on a file system that gives a path another inode number than the open file.
+	comparable bool
+
+	synced  atomic.Pointer[fileMark] // nil until this process has written to the file
+	checked *fileMark                // synced, as of the last check; guarded by ownFiles.checking
+}
+
+// openFile is the part of an os.File that the checks need.
+type openFile interface {
+	io.ReaderAt
+	io.Closer
+	Stat() (fs.FileInfo, error)
+}
+
+// fileMark is the end of a write to a segment. It has the checksum of the batch, and never changes.
+type fileMark struct {
+	offset int64
+	bytes  [walFrameHeader]byte
+}
+
+func holdFile(path string, file openFile) *heldFile {
+	h := &heldFile{path: path, file: file, comparable: true}
+	h.comparable = h.checkPlace() == nil
+	return h
+}
+
+// openOwnFiles begins to watch a directory. The caller holds the lock of the stable store.
+func openOwnFiles(cfg Config) (*ownFiles, error) {
+	o := &ownFiles{segments: make(map[string]*heldFile)}
+	for _, path := range []string{cfg.raftPath("stable.db"), cfg.raftPath("wal")} {
+		file, err := os.Open(path)
+		if err != nil {
+			return nil, errors.Join(err, o.close())
+		}
+		o.anchors = append(o.anchors, holdFile(path, file))
+	}
+	return o, nil
+}
+
+func (o *ownFiles) close() (err error) {
+	for _, anchor := range o.anchors {
+		err = errors.Join(err, anchor.file.Close())
+	}
+	return err
+}
+
+// holdSegment watches a segment until dropSegment.
+func (o *ownFiles) holdSegment(path string, file openFile) *heldFile {
+	h := holdFile(path, file)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.segments[path] = h
+	return h
+}
+
+// dropSegment must be called before the log deletes a segment.
+func (o *ownFiles) dropSegment(path string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	delete(o.segments, path)
+}
+
+func (o *ownFiles) heldSegments() []*heldFile {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.Collect(maps.Values(o.segments))
+}
+
+// checkDir returns an error if the directory is no longer this node's. Then nothing may be created or deleted in it,
+// because it may be somebody's restored copy, or belong to a new process.
+func (o *ownFiles) checkDir() error {
+	if o == nil {
+		return nil
+	}
+	if lost := o.overwritten.Load(); lost != nil {
+		return *lost
+	}
+	for _, anchor := range o.anchors {
+		if err := anchor.checkPlace(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// check does what Stores.CheckFiles promises.
+func (o *ownFiles) check() error {
+	if o == nil {
+		return nil
+	}
+	o.checking.Lock()
+	defer o.checking.Unlock()
+	lostFile := o.checkSegments()
+	if lostFile == nil {
+		lostFile = o.checkSnapshot()
+	}
+	lostDir := o.checkDir()
+	o.incomplete.Store(lostFile != nil && lostDir == nil)
+	if lostDir != nil {
+		return lostDir
+	}
+	return lostFile
+}
+
+func (o *ownFiles) checkSegments() (lost error) {
+	var first string // so that the error is the same each time
+	for _, segment := range o.heldSegments() {
+		if err := segment.checkContent(); err != nil {
+			o.overwritten.CompareAndSwap(nil, &err)
+		}
+		err := segment.checkPlace()
+		if err == nil || !slices.Contains(o.heldSegments(), segment) { // the log may have deleted it meanwhile
+			continue
+		}
+		if lost == nil || segment.path < first {
+			lost, first = err, segment.path
+		}
+	}
+	return lost
+}
+
+// checkSnapshot relies on the node removing a snapshot only if it has a later one.
+func (o *ownFiles) checkSnapshot() error {
+	for range 2 { // the first look may come between those two
+		found, err := o.snapshots.newestPresent()
+		if err != nil {
+			return nil
+		}
+		if found.index >= o.newestSnapshot.index {
+			o.newestSnapshot = found
+			return nil
+		}
+	}
+	if _, err := os.Stat(o.newestSnapshot.path); !isGone(err) { // a failing disk may list a directory as empty
+		return nil
+	}
+	return fmt.Errorf("%s is gone", o.newestSnapshot.path)
+}
+
+// checkPlace asks for both inodes each time, because some file systems renumber them.
+func (h *heldFile) checkPlace() error {
+	atPath, err := os.Stat(h.path)
+	if isGone(err) {
+		return fmt.Errorf("%s is gone", h.path)
+	}
+	if err != nil || !h.comparable {
+		return nil
+	}
+	open, err := h.file.Stat()
+	deletedRemotely := errors.Is(err, syscall.ESTALE)
+	differs := err == nil && !os.SameFile(open, atPath)
+	if deletedRemotely || differs {
+		return fmt.Errorf("%s was replaced", h.path)
+	}
+	return nil
+}
+
+// checkContent notices a copy that has kept the inode, as cp does. The node may have written to that copy already,
+// so the mark of the previous check counts too.
+func (h *heldFile) checkContent() error {
+	newest := h.synced.Load()
+	if h.lacks(h.checked) || h.lacks(newest) {
+		return fmt.Errorf("%s was overwritten", h.path)
+	}
+	h.checked = newest
+	return nil
+}
+
+func (h *heldFile) lacks(mark *fileMark) bool {
+	if mark == nil {
+		return false
+	}
+	var found [walFrameHeader]byte
+	n, err := h.file.ReadAt(found[:], mark.offset)
+	if n < len(found) {
+		return errors.Is(err, io.EOF)
+	}
+	return found != mark.bytes
+}
+
+func isGone(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+}

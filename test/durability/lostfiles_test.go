@@ -1,0 +1,88 @@
+//go:build linux
+
+package durability
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/kit/harness"
+)
+
+// If this fails, running nodes whose directories were emptied say nothing, acknowledge writes that no disk has, or
+// can't hand out the last copy of the data.
+func TestEmptiedDirectories(t *testing.T) {
+	t.Parallel()
+	c := harness.StartProtected(t, 3, "--revocation-limit", "1s")
+	first, rest := c.Leader(), c.Others(c.Leader())
+	rescue := t.TempDir()
+	expect := func(n *harness.Node, succeeds bool, says string, args ...string) {
+		t.Helper()
+		args = append(args, "--addr", n.Endpoint(), "--auth-token-file", n.Flag("--admin-secret-file"), "--timeout", "1m")
+		output, err := harness.Command(args...)
+		if (err == nil) != succeeds || !strings.Contains(output, says) {
+			t.Fatalf("%v on %s: %v, want %q:\n%s", args, n.Name, err, says, output)
+		}
+	}
+	reportsLoss := func(n *harness.Node) bool { return n.Metrics(t)[`troubles{kind="files-lost"}`] == 1 }
+	empty := func(n *harness.Node) {
+		t.Helper()
+		files, _ := filepath.Glob(filepath.Join(n.Data(), "*"))
+		for _, file := range files {
+			if err := os.RemoveAll(file); err != nil {
+				t.Fatal(err)
+			}
+		}
+		harness.Await(t, n.Name+" to notice", func() bool { return reportsLoss(n) })
+	}
+
+	// The others go on without one node, until its log is full and far beyond.
+	empty(first)
+	harness.Await(t, "another leader", func() bool { return c.Leader() != first })
+	expect(rest[0], false, "back up now", "doctor")
+	large := strings.Repeat("x", 256<<10)
+	for range 70 { // a segment has 16 MiB
+		harness.Await(t, "a write", func() bool {
+			a, err := rest[0].Try("PUT", harness.KV("large"), nil, large)
+			return err == nil && a.Status/100 == 2
+		})
+	}
+	expect(rest[0], true, "", "put", "last", "acknowledged")
+	harness.Await(t, "the revocation limit", func() bool {
+		a, err := first.Try("GET", harness.KV("last")+"?consistency=stale", nil, nil)
+		return err == nil && a.Status == http.StatusServiceUnavailable
+	})
+	if !reportsLoss(first) {
+		t.Error("the alert ends with the revocation limit")
+	}
+	expect(first, true, "", "backup", filepath.Join(rescue, "stale.fksnap"), "--stale")
+
+	// Without a majority of directories, only the locks go on.
+	lock := harness.Decode[wire.Granted](t, rest[0].Acquire(t, "job", nil, wire.Acquire{Holder: "job", TTLMs: 600_000}))
+	for _, n := range rest {
+		empty(n)
+	}
+	for _, n := range rest {
+		harness.Await(t, n.Name+" to refuse writes", func() bool {
+			a, err := n.Try("PUT", harness.KV("probe"), nil, "x")
+			return err == nil && strings.Contains(string(a.Body), "Back up now")
+		})
+	}
+	expect(rest[0], true, "", "renew", "job", lock.LeaseID)
+	expect(rest[0], true, "", "release", "job", lock.LeaseID)
+	expect(rest[1], true, "", "backup", filepath.Join(rescue, "current.fksnap"))
+	for _, n := range c.Nodes {
+		if left, _ := os.ReadDir(n.Data()); len(left) > 0 || !n.Runs() {
+			t.Errorf("%s runs: %t, and has made %v", n.Name, n.Runs(), left)
+		}
+	}
+
+	destroy(c)
+	fresh := harness.StartProtected(t, 1).Nodes[0]
+	expect(fresh, true, "", "restore", rescue, "--access", "--yes")
+	expect(fresh, true, "acknowledged", "get", "last")
+}
