@@ -23,7 +23,7 @@ import (
 	"github.com/fencekv/fencekv/internal/ops/local"
 )
 
-// fencekv is three fencekv processes with their default settings.
+// fencekv is a cluster of fencekv processes with their default settings.
 type fencekv struct {
 	trio
 	binary   string
@@ -44,7 +44,7 @@ func newFencekv(o *options, extra ...string) (*fencekv, error) {
 	if err != nil {
 		return nil, err
 	}
-	cluster, err := local.New(local.Options{Dir: dir, Nodes: 3, Binary: o.fencekv, Flags: extra})
+	cluster, err := local.New(local.Options{Dir: dir, Nodes: cmp.Or(o.nodes, 3), Binary: o.fencekv, Flags: extra})
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,8 @@ func startFencekv(ctx context.Context, o *options, extra ...string) (*fencekv, e
 }
 
 func (s *fencekv) start(ctx context.Context) error {
-	return s.startAll(func() error { return s.poke(ctx, []int{0, 1, 2}) })
+	voters := []int{0, 1, 2}[:len(s.http)]
+	return s.startAll(func() error { return s.poke(ctx, voters) })
 }
 
 func (s *fencekv) get(ctx context.Context, url string, into any) error {

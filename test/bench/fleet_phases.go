@@ -31,8 +31,8 @@ type fleetRun struct {
 	store     store
 	dir       string
 	firstNode *local.Process // behind the first endpoint
-	instances *fleetProcess
-	bystander *fleetProcess
+	instances *callerProcess
+	bystander *callerProcess
 
 	version  int64  // of the newest change
 	phase    string // under way
@@ -52,7 +52,7 @@ func (r *fleetRun) measure(ctx context.Context, keys *credentials) error {
 	}
 	plan := r.plan
 	plan.Bystander = true
-	if r.bystander, err = startFleetProcess(ctx, "bystander", r.dir, plan, r.fleet.clients); err != nil {
+	if r.bystander, err = startCallerProcess(ctx, "bystander", r.dir, plan, r.fleet.clients); err != nil {
 		return err
 	}
 	defer r.bystander.kill()
@@ -87,7 +87,7 @@ func (r *fleetRun) measure(ctx context.Context, keys *credentials) error {
 
 func (r *fleetRun) start(ctx context.Context) (err error) {
 	began := time.Now()
-	r.instances, err = startFleetProcess(ctx, "instances", r.dir, r.plan, "taskset", "-c", r.fleet.instanceCPUs, r.fleet.clients)
+	r.instances, err = startCallerProcess(ctx, "instances", r.dir, r.plan, "taskset", "-c", r.fleet.instanceCPUs, r.fleet.clients)
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (r *fleetRun) start(ctx context.Context) (err error) {
 	if err := r.endPhase(before); err != nil {
 		return err
 	}
-	return r.slowNodesDown(ctx)
+	return startBusyLoops(ctx, r.fleet.busyLoops, r.fleet.nodeCPUs)
 }
 
 func (r *fleetRun) idle(ctx context.Context) error {
@@ -298,7 +298,7 @@ func (r *fleetRun) awaitCalm(ctx context.Context, before phaseStart, end time.Ti
 }
 
 // poll asks p about the newest version until the condition holds or end has passed.
-func (r *fleetRun) poll(ctx context.Context, p *fleetProcess, request fleet.Request, end time.Time, holds func(fleet.Status) bool) (fleet.Status, bool, error) {
+func (r *fleetRun) poll(ctx context.Context, p *callerProcess, request fleet.Request, end time.Time, holds func(fleet.Status) bool) (fleet.Status, bool, error) {
 	request.Version = r.version
 	period := statusPeriod
 	if request.List {

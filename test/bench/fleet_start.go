@@ -5,11 +5,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -48,10 +45,7 @@ func (r *fleetRun) startStore(ctx context.Context, keys *credentials) error {
 // follow at the first: a failover costs most if that is the leader.
 func (r *fleetRun) startPinned(ctx context.Context, s store, endpoints []string) error {
 	r.store = s
-	for _, p := range s.processes() {
-		p.Args = append([]string{"-c", r.fleet.nodeCPUs, p.Binary}, p.Args...)
-		p.Binary = "taskset"
-	}
+	pin(s.processes(), r.fleet.nodeCPUs)
 	if err := s.start(ctx); err != nil {
 		return err
 	}
@@ -68,10 +62,18 @@ func (r *fleetRun) startPinned(ctx context.Context, s store, endpoints []string)
 	return nil
 }
 
-// slowNodesDown runs the busy loops until ctx ends. Each takes as much of the nodes' processors as a busy node does.
-func (r *fleetRun) slowNodesDown(ctx context.Context) error {
-	for range r.fleet.busyLoops {
-		loop := exec.CommandContext(ctx, "taskset", "-c", r.fleet.nodeCPUs, "sh", "-c", "while :; do :; done")
+// pin makes processes run only on some processors. Call it before their first start.
+func pin(all []*local.Process, cpus string) {
+	for _, p := range all {
+		p.Args = append([]string{"-c", cpus, p.Binary}, p.Args...)
+		p.Binary = "taskset"
+	}
+}
+
+// startBusyLoops runs busy loops until ctx ends. Each takes as much of the processors as a busy node does.
+func startBusyLoops(ctx context.Context, count int, cpus string) error {
+	for range count {
+		loop := exec.CommandContext(ctx, "taskset", "-c", cpus, "sh", "-c", "while :; do :; done")
 		loop.SysProcAttr = local.ChildAttributes()
 		if err := loop.Start(); err != nil {
 			return fmt.Errorf("start a busy loop: %w", err)
@@ -104,59 +106,4 @@ func (s *fencekv) addServices(ctx context.Context) (secrets []string, err error)
 		return nil, fmt.Errorf("add the services: %w", err)
 	}
 	return secrets, nil
-}
-
-// fleetProcess is a running fleet/program.
-type fleetProcess struct {
-	name      string
-	log       string // file
-	cmd       *exec.Cmd
-	requests  io.Writer
-	responses *json.Decoder
-}
-
-func startFleetProcess(ctx context.Context, name, dir string, plan fleet.Plan, command ...string) (*fleetProcess, error) {
-	p := &fleetProcess{name: name, log: filepath.Join(dir, name+".log"), cmd: exec.CommandContext(ctx, command[0], command[1:]...)}
-	log, err := os.Create(p.log)
-	if err != nil {
-		return nil, err
-	}
-	defer log.Close()
-	p.cmd.Stderr = log
-	p.cmd.SysProcAttr = local.ChildAttributes()
-	if p.requests, err = p.cmd.StdinPipe(); err != nil {
-		return nil, err
-	}
-	responses, err := p.cmd.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	p.responses = json.NewDecoder(responses)
-	if err := p.cmd.Start(); err != nil {
-		return nil, fmt.Errorf("start the %s: %w", name, err)
-	}
-	if err := json.NewEncoder(p.requests).Encode(plan); err != nil {
-		p.kill()
-		return nil, p.explain(err)
-	}
-	return p, nil
-}
-
-func (p *fleetProcess) ask(request fleet.Request) (status fleet.Status, err error) {
-	if err := json.NewEncoder(p.requests).Encode(request); err != nil {
-		return status, p.explain(err)
-	}
-	if err := p.responses.Decode(&status); err != nil {
-		return status, p.explain(err)
-	}
-	return status, nil
-}
-
-func (p *fleetProcess) explain(err error) error {
-	return fmt.Errorf("the process of the %s: %w\n%s", p.name, err, (&local.Process{Log: p.log}).LogEnd())
-}
-
-func (p *fleetProcess) kill() {
-	_ = p.cmd.Process.Kill() // fails if it has ended
-	_ = p.cmd.Wait()
 }

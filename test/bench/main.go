@@ -4,7 +4,7 @@
 //	bench peers       ratios to etcd and NATS between zones, between regions and on loopback
 //	bench protection  what access control and TLS cost
 //	bench encryption  what encrypted data directories cost writes and restarts
-//	bench overload    what three times its capacity does to a node
+//	bench overload    what loads that saturate a node do to bystanders, beside the last two releases
 //	bench connections what it costs to open a connection for each request
 //	bench growth      what much of anything does to a write and a read
 //	bench endurance   what full rate for long leaves behind
@@ -56,7 +56,9 @@ type options struct {
 	rows     []string      // of peers; nil for those of each setting
 	callers  []int         // of peers, protection and registrations; nil for those of each row
 	fleet    fleetOptions  // of fleet, and of that row of peers
-	partial  bool          // settings, rows, peers or callers were chosen, or a row was skipped
+	overload overloadOptions
+	nodes    int  // of each cluster of fencekv; 0 for three
+	partial  bool // settings, rows, peers or callers were chosen, or a row was skipped
 	quick    bool
 	open     bool // no TLS or credentials between zones and regions
 	pprof    bool // start the nodes with --pprof, which slows them down a little
@@ -72,14 +74,16 @@ func main() {
 }
 
 // children are the commands that bench starts by itself.
-var children = map[string]func(context.Context, []string) error{"relay": runRelays, "sync": printSyncTime}
+var children = map[string]func(context.Context, []string) error{
+	"relay": runRelays, "sync": printSyncTime, "overload-callers": serveOverloadCallers,
+}
 
 func run(ctx context.Context, args []string) error {
 	if len(args) > 0 && children[args[0]] != nil {
 		return children[args[0]](ctx, args[1:])
 	}
 	commands := map[string]func(context.Context, *options) error{
-		"peers": peers, "protection": protection, "encryption": encryption, "overload": overload, "growth": growth, "endurance": endurance,
+		"peers": peers, "protection": protection, "encryption": encryption, "overload": overloads, "growth": growth, "endurance": endurance,
 		"restart": restart, "leases": leases, "connections": connections, "replicas": replicas, "registrations": registrations,
 		"fleet": fleets, "footprint": footprint,
 	}
@@ -93,6 +97,9 @@ func run(ctx context.Context, args []string) error {
 	}
 	if args[0] == "footprint" {
 		o.keys, o.duration = footprintKeys, time.Minute
+	}
+	if args[0] == "overload" {
+		o.duration = 15 * time.Second // above the TTL of the bystanders' locks
 	}
 	if args[0] == "registrations" {
 		o.callers, o.duration = []int{1, 100, 1000}, 15*time.Second
@@ -122,6 +129,7 @@ func run(ctx context.Context, args []string) error {
 	f.BoolVar(&o.open, "open", false, "use no TLS or credentials between zones and regions, except in the long rows and with plain HTTP")
 	f.BoolVar(&o.quick, "quick", false, "use one connection instead of looking for the best number")
 	o.addFleetFlags(f, args[0])
+	o.addOverloadFlags(f)
 	if err := f.Parse(args[1:]); err != nil {
 		return err
 	}
