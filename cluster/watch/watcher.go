@@ -103,6 +103,7 @@ func (w *Watcher) end(reason error) {
 func (w *Watcher) signal() {
 	select {
 	case w.ready <- struct{}{}:
+		w.hub.wakeups.Add(1)
 	default:
 	}
 }

@@ -12,8 +12,12 @@ import (
 )
 
 const (
-	// maxLap is the time after which a lap takes no more input of clients. It is a twentieth of Raft's usual timeout.
+	// maxLap is the time after which a lap takes input only for its places. It is a twentieth of Raft's usual timeout.
 	maxLap = 25 * time.Millisecond
+	// minPlaces is how much input every lap takes. On a slow node, Raft waits for each: see `bench fleet`.
+	minPlaces = 4
+	// wakeupsPerPlace is how many woken watchers cost about as much as one request.
+	wakeupsPerPlace = 4
 	// readsPerLap is how many reads of a node that keeps up share the cost of one lap.
 	readsPerLap = 16
 	// lostLap ends a lap whatever happens.
@@ -29,10 +33,20 @@ const (
 // A lap is the time that input needs to get through Go's queue. Once a lap has lasted maxLap, the input of clients
 // waits here instead, in the same order. So the lap ends soon, and the next one lets more in. Nothing is refused, and
 // nobody waits while a processor is idle.
+//
+// Other work can make every lap long, and holding input back doesn't shorten those. So each lap has places for input
+// that it takes however long it lasts:
+//
+//  1. A few are there in any case, for work such as the many calls of one link.
+//  2. Watchers add more. A write wakes them all, and they need hardly longer for forty writes than for one. So a
+//     node that lets few writes in only repeats that work more often.
+//
+// The places don't grow with a lap's length, because costly requests would then make room for more of their kind.
 type intake struct {
 	// Replace these before the first read.
 	onOverload func()                    // input has waited long
 	yield      func(limit time.Duration) // socket.Yield
+	wakeups    func() uint64             // of watchers, so far
 	processors int
 
 	waitedMicros atomic.Int64 // the sum of all waits
@@ -40,9 +54,10 @@ type intake struct {
 	lap          atomic.Pointer[lap] // nil unless one is under way; changes under mu
 	waiting      atomic.Int64        // the length of queue
 
-	mu    sync.Mutex // guards the fields below
-	queue []input
-	woken int // have left the queue, and not run yet
+	mu     sync.Mutex // guards the fields below
+	queue  []input
+	woken  int // have left the queue, and not run yet
+	earned int // places that the watchers of the last lap add to the next one
 }
 
 // input is what a connection has read, while that waits.
@@ -51,12 +66,21 @@ type input struct {
 	admitted chan struct{}
 }
 
-type lap struct{ began time.Time }
+type lap struct {
+	began   time.Time
+	wakeups uint64       // of watchers, before it began
+	places  atomic.Int64 // that are still free; may be negative
+}
+
+// take reports whether the lap has a place or the time for more input.
+func (l *lap) take() bool { return l.places.Add(-1) >= 0 || !l.isOver() }
 
 func (l *lap) isOver() bool { return time.Since(l.began) >= maxLap }
 
 func newIntake() *intake {
-	return &intake{onOverload: func() {}, yield: socket.Yield, processors: runtime.GOMAXPROCS(0)}
+	return &intake{
+		onOverload: func() {}, yield: socket.Yield, wakeups: func() uint64 { return 0 }, processors: runtime.GOMAXPROCS(0),
+	}
 }
 
 func (in *intake) metric() prometheus.Collector {
@@ -75,7 +99,7 @@ func (in *intake) admit(last *lap) *lap {
 			in.begin()
 		}
 		return nil
-	case now == last, in.waiting.Load() == 0 && !now.isOver():
+	case now == last, in.waiting.Load() == 0 && now.take():
 		return now
 	}
 	return in.wait()
@@ -102,7 +126,8 @@ func (in *intake) behind() time.Duration {
 func (in *intake) begin() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.lap.CompareAndSwap(nil, &lap{time.Now()}) {
+	if in.lap.Load() == nil {
+		in.startLap()
 		go in.runLaps()
 	}
 }
@@ -112,14 +137,24 @@ func (in *intake) runLaps() {
 	for more := true; more; {
 		in.yield(lostLap)
 		in.mu.Lock()
+		in.earned = int((in.wakeups() - in.lap.Load().wakeups) / wakeupsPerPlace)
 		if more = len(in.queue) > 0; more {
-			in.lap.Store(&lap{time.Now()})
-			in.wake()
+			in.startLap()
 		} else {
 			in.lap.Store(nil)
 		}
 		in.mu.Unlock()
 	}
+}
+
+// startLap gives the places to the input that waits, all at once. One after the other, each would wait behind
+// the watchers again. It needs in.mu.
+func (in *intake) startLap() {
+	places := minPlaces + in.earned
+	in.wake(max(places, in.processors))
+	next := &lap{began: time.Now(), wakeups: in.wakeups()}
+	next.places.Store(int64(places - in.woken))
+	in.lap.Store(next)
 }
 
 func (in *intake) wait() *lap {
@@ -145,15 +180,15 @@ func (in *intake) wait() *lap {
 	in.woken--
 	now := in.lap.Load()
 	if now != nil && !now.isOver() {
-		in.wake()
+		// Each reader wakes the next only when it runs, so the clock sees what they cost.
+		in.wake(in.processors)
 	}
 	return now
 }
 
-// wake lets one reader for each processor go. Each wakes the next only when it runs, so the clock sees what they
-// cost. It needs in.mu.
-func (in *intake) wake() {
-	for ; in.woken < in.processors && len(in.queue) > 0; in.woken++ {
+// wake lets readers go, until so many have yet to run. It needs in.mu.
+func (in *intake) wake(most int) {
+	for ; in.woken < most && len(in.queue) > 0; in.woken++ {
 		close(in.queue[0].admitted)
 		in.queue = in.queue[1:]
 		in.waiting.Add(-1)

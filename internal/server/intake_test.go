@@ -3,6 +3,7 @@ package server
 import (
 	"net"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -66,12 +67,12 @@ func TestRaftOvertakesClients(t *testing.T) {
 	requests.Wait()
 }
 
-// newLateIntake returns an intake whose first lap is under way. Each lap takes lapTime.
+// newLateIntake returns an intake whose first lap is under way, and has no place left. Each lap takes lapTime.
 func newLateIntake(lapTime time.Duration) *intake {
 	in := newIntake()
 	in.processors = 1
 	in.yield = func(time.Duration) { time.Sleep(lapTime) }
-	for range readsPerLap {
+	for range readsPerLap + minPlaces {
 		in.admit(nil)
 	}
 	return in
@@ -103,6 +104,78 @@ func TestInputWaitsOnlyBehindALongLap(t *testing.T) {
 	})
 }
 
+// If this fails, a slow node with many watchers serves one request in each lap, so that locks expire and probes fail.
+// Or it takes so much input that Raft waits behind it.
+func TestLongLapsTakeInputForTheirPlaces(t *testing.T) {
+	const lapTime, clients = 2 * longWait, 1100
+	for _, c := range []struct {
+		name    string
+		wakeups []uint64 // in each lap
+		want    []int64  // input that the lap after it takes
+	}{
+		{"no watchers", []uint64{0, 0, 0}, []int64{4, 4, 4}},
+		{"700 watchers", []uint64{700, 700, 700}, []int64{179, 179, 179}},
+		{"one change for a fleet", []uint64{4000, 0, 0}, []int64{1004, 4, 4}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var wakeups atomic.Uint64
+				in := newIntake()
+				in.processors = 1
+				in.wakeups = wakeups.Load
+				in.yield = func(time.Duration) { time.Sleep(lapTime) }
+				in.onOverload = func() { time.Sleep(maxLap) } // a woken reader waits in Go's queue until the lap is over
+				in.begin()
+				for range minPlaces {
+					in.admit(nil)
+				}
+				time.Sleep(maxLap)
+				var admitted atomic.Int64
+				for range clients {
+					go func() {
+						in.admit(nil)
+						admitted.Add(1)
+					}()
+				}
+				var got []int64
+				time.Sleep(lapTime / 2)
+				for _, woken := range c.wakeups {
+					wakeups.Add(woken)
+					time.Sleep(lapTime)
+					got = append(got, admitted.Swap(0))
+				}
+				if !slices.Equal(got, c.want) {
+					t.Errorf("the laps have taken %v, want %v", got, c.want)
+				}
+				time.Sleep(clients * lapTime)
+			})
+		})
+	}
+}
+
+// If this fails, each step of a probe's TLS handshake waits for a further lap, although little input waits.
+func TestLateInputGetsFreePlaces(t *testing.T) {
+	const lapTime = 10 * maxLap
+	synctest.Test(t, func(t *testing.T) {
+		in := newIntake()
+		in.yield = func(time.Duration) { time.Sleep(lapTime) }
+		in.begin()
+		began := time.Now()
+		time.Sleep(maxLap)
+		for range minPlaces {
+			in.admit(nil)
+		}
+		if got := time.Since(began); got != maxLap {
+			t.Errorf("input for the free places was admitted after %s, want %s", got, maxLap)
+		}
+		in.admit(nil)
+		if got := time.Since(began); got != lapTime {
+			t.Errorf("further input was admitted after %s, want %s", got, lapTime)
+		}
+		time.Sleep(lapTime + maxLap)
+	})
+}
+
 // If this fails, an overloaded node spends its time on new connections and not on the open ones, or hides its trouble.
 func TestHandshakesGiveWayToWaitingInput(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -116,6 +189,9 @@ func TestHandshakesGiveWayToWaitingInput(t *testing.T) {
 			}
 		}
 		l.intake.begin()
+		for range minPlaces {
+			l.intake.admit(nil)
+		}
 		time.Sleep(maxLap)
 		l.handshakes.pause(0)
 		if got := time.Since(began); got != maxLap {
