@@ -64,12 +64,12 @@ func TestPython(t *testing.T) {
 		t.Skip("needs Python: apt-get install python3")
 	}
 	t.Setenv("PYTHONPATH", pythonSource)
-	runProgram(t, python, "-B", "adapter.py").runCheckFailureCases(t)
+	runProgram(t, python, "-B", "adapter.py")
 }
 
 func TestJavaScript(t *testing.T) {
 	command := javaScriptAdapter(t, "../../../clients/javascript/fencekv.js")
-	runProgram(t, command[0], command[1:]...).runCheckFailureCases(t)
+	runProgram(t, command[0], command[1:]...)
 }
 
 // The console loads the client as one file. With -short, this has only the cases of single calls.
@@ -95,7 +95,7 @@ func javaScriptAdapter(t *testing.T, client string) []string {
 }
 
 // runProgram runs all cases against an adapter that is a program.
-func runProgram(t *testing.T, name string, args ...string) *adapterProgram {
+func runProgram(t *testing.T, name string, args ...string) {
 	p := startProgram(t, name, args...)
 	p.runCalls(t)
 	for _, c := range slices.Concat(loadCases, lossyCases, reportCases) {
@@ -104,14 +104,10 @@ func runProgram(t *testing.T, name string, args ...string) *adapterProgram {
 	for _, c := range healthCases {
 		p.run(t, c.name, func(t *testing.T) { runHealthCase(t, c, p.adapt) })
 	}
-	runLossyProxy(t, func(_ *testing.T, run func(adapter)) { run(p.adapt) })
-	return p
-}
-
-func (p *adapterProgram) runCheckFailureCases(t *testing.T) {
 	for _, c := range checkFailureCases {
 		p.run(t, "check failure "+c.name, func(t *testing.T) { playHealthCase(t, c, p.adapt, true) })
 	}
+	runLossyProxy(t, func(_ *testing.T, run func(adapter)) { run(p.adapt) })
 }
 
 // adapterProgram is an adapter that runs as another process.
