@@ -6,6 +6,7 @@
 # - Let the environment production require an approval.
 # - Keep each rollout in a separate step that begins with exec. Cancel signals only the step's shell,
 #   and apply must get that signal to undo its change.
+# - Keep --take-over. Without it, a rollout that is stuck after an outage refuses the next merge.
 on:
   pull_request:
   push:
@@ -31,10 +32,10 @@ jobs:
     environment: staging
     steps:
       - uses: actions/checkout@v4
-      - run: exec fencekv apply staging.target.yaml --yes --reason "$MESSAGE"
+      - run: exec fencekv apply staging.target.yaml --yes --take-over --reason "$MESSAGE"
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_STAGE }}
-      - run: fencekv diff prod.target.yaml --out prod.plan
+      - run: fencekv diff prod.target.yaml --take-over --out prod.plan
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_STAGE }}
       - uses: actions/upload-artifact@v4
@@ -46,6 +47,6 @@ jobs:
     steps:
       - uses: actions/download-artifact@v4
         with: {name: plan}
-      - run: exec fencekv apply prod.plan --reason "$MESSAGE"
+      - run: exec fencekv apply prod.plan --take-over --reason "$MESSAGE"
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_RELEASE }}

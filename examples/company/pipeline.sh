@@ -37,11 +37,11 @@ case ${1:-} in
     ;;
   stage)
     rm -f prod.plan # if staging fails, there must be nothing to release
-    from_files apply staging --yes --rollout --repeat-trial --bake "$bake" --reason "${2:?give a reason}"
+    from_files apply staging --yes --rollout --take-over --repeat-trial --bake "$bake" --reason "${2:?give a reason}"
     from_files diff prod --out prod.plan
     ;;
   release)
-    exec fencekv apply prod.plan --rollout --repeat-trial --stages each,25% --bake "$bake" --reason "${2:?give a reason}"
+    exec fencekv apply prod.plan --rollout --take-over --repeat-trial --stages each,25% --bake "$bake" --reason "${2:?give a reason}"
     ;;
   *)
     echo "usage: $0 review | stage REASON | release REASON" >&2
