@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/server"
 )
@@ -245,4 +247,51 @@ func TestTakeOverResumes(t *testing.T) {
 			s.allHave("size=2")
 		})
 	})
+}
+
+// If this fails, a good change stays stuck for good, because its canary crashed once while no pipeline watched.
+func TestTakeOverAfterCrash(t *testing.T) {
+	for stage, killedAfter := range map[string]time.Duration{"first stage": 10 * time.Second, "last stage": 70 * time.Second} {
+		t.Run(stage, func(t *testing.T) {
+			inEmptyCompany(t, func(c *company) {
+				c.fencekv("apply - app/", "a: old", 0, "")
+				crash := c.crashingPod("w1")
+				c.start("w2", "app/")
+				plan := filepath.Join(c.t.TempDir(), "plan")
+				c.fencekv("diff "+c.target("a: new")+" --out "+plan, "", 0, "")
+				j := c.launch("apply "+plan, "")
+				time.Sleep(killedAfter)
+				j.kill()
+				time.Sleep(20 * time.Second)
+				crash()
+				c.start("w1", "app/")
+				time.Sleep(time.Minute)
+				c.launch("apply "+plan, "").ends(wire.ExitRollout, "nothing to write back")
+				c.launch("apply "+plan+" --take-over", "").ends(0, "rolled out: 2 of 2")
+				c.have("a=new", "w1", "w2")
+				c.launch("apply "+plan+" --take-over", "").ends(0, "already applied")
+			})
+		})
+	}
+}
+
+// crashingPod is a consumer of app/ that works with all values, until it reports a crash and exits.
+func (c *company) crashingPod(name string) (crash func()) {
+	ctx, cancel := context.WithCancel(c.t.Context())
+	app, caller, flags := &cli.App{Stderr: new(strings.Builder)}, &cli.Caller{Client: c.store.Client()}, &follow.ConsumerFlags{Prefix: []string{"app/"}}
+	reporter := flags.NewReporter(app, caller, name)
+	c.running.Go(func() {
+		defer reporter.Close()
+		var newest *client.Tree
+		for newest = range flags.Follow(ctx, app, caller, &client.Tree{}) {
+			reporter.Trying(newest)
+			reporter.Healthy(newest)
+		}
+		reporter.Refused(newest, errors.New("it has exited"))
+	})
+	time.Sleep(time.Second)
+	return func() {
+		cancel()
+		time.Sleep(time.Second)
+	}
 }

@@ -126,4 +126,7 @@ func Review(ctx context.Context, c *cli.Caller, w treefile.Tree, path, prefix st
 	return p, err
 }
 
+// IsSaved reports whether the plan comes from diff --out.
+func (p *Plan) IsSaved() bool { return p.saved != nil }
+
 func (p *Plan) Count(kind tree.Kind) int { return countKind(p.Changes, kind) }

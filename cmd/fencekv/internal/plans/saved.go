@@ -111,10 +111,12 @@ func (s *Saved) readProgress(ctx context.Context, c *client.Client, have *trees.
 	}
 	done.revision = s.file.Revision
 	var others []wire.TreeChange
-	for _, change := range since.Changes {
+	for _, change := range since.Changes { // the newest first
 		switch {
 		case strings.HasPrefix(change.RequestID, s.id()):
-			done.changes = min(done.changes+trees.CountKeys(change), len(s.file.Changes))
+			if !done.hasAborted { // otherwise that later abort has undone it
+				done.changes = min(done.changes+trees.CountKeys(change), len(s.file.Changes))
+			}
 		case strings.HasPrefix(change.RequestID, s.abortID()):
 			done.hasAborted = true
 		default:

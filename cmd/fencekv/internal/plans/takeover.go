@@ -30,7 +30,7 @@ func (p *Plan) AbortID(token uint64) string {
 func (s *Saved) abortID() string { return "abort-" + s.id() }
 
 // CheckCurrent returns an *OutdatedError if the tree has changed since the plan read it, except by the request with
-// the given ID.
+// the given ID. That may be empty.
 func (p *Plan) CheckCurrent(ctx context.Context, exceptID string) error {
 	since, err := trees.ReadChanges(ctx, p.client, p.Have.Prefix, 0, client.AfterRevision(p.Have.Revision))
 	if err != nil {
@@ -38,7 +38,7 @@ func (p *Plan) CheckCurrent(ctx context.Context, exceptID string) error {
 	}
 	others := since.Changes[:0]
 	for _, change := range since.Changes {
-		if change.RequestID != exceptID {
+		if exceptID == "" || change.RequestID != exceptID {
 			others = append(others, change)
 		}
 	}

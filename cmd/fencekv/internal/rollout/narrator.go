@@ -42,9 +42,9 @@ type narrator struct {
 }
 
 // begin is called once the store has the record.
-func (n *narrator) begin(ctx context.Context, first steering.State) {
-	n.state = first
-	n.warnOfUnseen(n.latest)
+func (n *narrator) begin(ctx context.Context, first steering.State, before *wire.RolloutStatus) {
+	n.state, n.latest = first, before
+	n.warnOfUnseen(before)
 	n.noteConsumers(ctx)
 }
 

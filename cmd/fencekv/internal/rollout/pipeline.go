@@ -23,62 +23,6 @@ import (
 	"github.com/fencekv/fencekv/internal/state/steering"
 )
 
-// Verify is run for a plan without changes, before any lock is taken. A job that is run again must not
-// succeed just because its first run has written the values. With asks, the user must agree before it continues a
-// rollout, because that gives the stored values to further instances.
-func (r *Flags) Verify(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.Plan, f *plans.Flags, asks bool) error {
-	if !r.On {
-		return nil
-	}
-	prefix := p.Have.Prefix
-	limit := namedConsumers
-	if r.takesOver {
-		limit = wire.MaxPage
-	}
-	s, err := trees.ReadRollout(ctx, c, prefix, limit)
-	if err != nil {
-		return err
-	}
-	isExcused := r.takesOver && steering.HasOnlySickMachines(&s) // they would not hold up a change either
-	keepWorst(&s)
-	switch {
-	case s.State == wire.RolloutRefused && !isExcused:
-		return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("%w\n%s", refusalOf(&s), trees.AdviseRefusal(ctx, c, &s)))
-	case s.State == wire.RolloutStuck || s.State == wire.RolloutRolling || trees.IsUnderWay(s.Rollout):
-		if asks {
-			if err := cli.Confirm(ctx, a, "", "Continue to roll out the last change of "+term.Printable(prefix)+"?"); err != nil {
-				return err
-			}
-		}
-		return WithToken(ctx, a, c, prefix, f, func(ctx context.Context, token uint64) error { return r.resume(ctx, a, c, p, token, f) })
-	}
-	warnOfSickMachines(a, &s)
-	if !r.insists { // there is nothing to roll out, so nobody has to try it
-		return nil
-	}
-	return r.checkConsumers(&s)
-}
-
-// resume watches the rollout of keys that matched the plan before the lock was taken. The previous holder
-// may have undone them since, and consumers that work with the old values say nothing about the plan.
-func (r *Flags) resume(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.Plan, token uint64, f *plans.Flags) error {
-	now, err := p.Refresh(ctx, f)
-	if err != nil {
-		return err
-	}
-	if len(now.Changes) == 0 {
-		if r.HasTarget() && f.HasNotes(a) {
-			cli.Notef(a, "The last change has not finished rolling out, so this run continues to watch it\n")
-		}
-		return r.Run(ctx, a, c, now, token, f)
-	}
-	since, err := trees.ReadChanges(ctx, c.Client, p.Have.Prefix, 0, client.AfterRevision(p.Have.Revision))
-	if err != nil {
-		return err
-	}
-	return trees.Outdated(p.Have.Prefix, since.Changes, "Nothing was applied. Check these changes before you run the command again.")
-}
-
 const checkTimeout = time.Minute
 
 // setup is what all parts of a run share.
@@ -88,6 +32,7 @@ type setup struct {
 	client  *cli.Caller
 	prefix  string
 	changes []tree.Change // empty if the run only watches
+	isSaved bool          // the plan comes from a file
 }
 
 // pipeline performs the steps of a rollout. Package steering chooses them, and the narrator puts them into words.
@@ -105,11 +50,11 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 	if err := ready.prepare(ctx, plan); err != nil {
 		return err
 	}
-	if stuck := ready.stuck; stuck != nil {
+	if ready.way == abortFirst {
 		if err := plan.CheckCurrent(ctx, ""); err != nil { // a plan that the user has agreed to may be old
 			return err
 		}
-		return &abortDue{func(ctx context.Context) error { return ready.takeOver(ctx, stuck, plan, f) }}
+		return &abortDue{func(ctx context.Context) error { return ready.takeOver(ctx, ready.status.Rollout, plan, f) }}
 	}
 	p := &pipeline{setup: ready.setup, backup: ready.backup, narrator: ready.narrator, recorder: &recorder{client: c, prefix: ready.prefix, token: token}}
 	record := ready.record
@@ -132,7 +77,7 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 	}
 	p.recorder.recorded = true
 	state, step := steering.Start(p.settings(), record, time.Now())
-	p.narrator.begin(alive.Context(), state)
+	p.narrator.begin(alive.Context(), state, ready.status)
 	return p.end(ctx, p.steer(alive.Context(), turn{state: state, step: step}))
 }
 

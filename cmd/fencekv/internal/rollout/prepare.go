@@ -26,17 +26,17 @@ const recordSize = 16 << 10
 // preparation finds out whether a change can be watched and undone, and makes its first record.
 type preparation struct {
 	*setup
-	dry         bool // it has no lock, and no run follows
-	isRehearsal bool // another one follows the abort, and prints the warnings
-	narrator    *narrator
+	dry      bool // it has no lock, and no run follows
+	narrator *narrator
 
+	status *wire.RolloutStatus
+	way    way
 	record rollouts.Record
 	backup *backup
-	stuck  *wire.RolloutStatus // nil unless its rollout must be aborted first
 }
 
 func (r *Flags) newPreparation(a *cli.App, c *cli.Caller, plan *plans.Plan) *preparation {
-	s := &setup{Flags: r, app: a, client: c, prefix: plan.Have.Prefix, changes: plan.Changes}
+	s := &setup{Flags: r, app: a, client: c, prefix: plan.Have.Prefix, changes: plan.Changes, isSaved: plan.IsSaved()}
 	return &preparation{setup: s, narrator: &narrator{setup: s}}
 }
 
@@ -76,23 +76,27 @@ func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 	if err != nil {
 		return err
 	}
-	p.narrator.latest = &s
-	takesOver := p.takesOver && len(p.changes) > 0 && isStuckInStages(&s)
-	p.isRehearsal = takesOver && !p.dry
+	p.status = &s
+	if p.way, err = p.chooseWay(ctx, &s); err != nil {
+		return err
+	}
 	isSilent := !p.dry && p.app.Flags.Output == cli.AsJSON // a refusal must be all that stderr has
-	if !isSilent && !p.isRehearsal {
+	if !isSilent && !p.isRehearsal() {
 		p.narrator.warnOfUnseen(&s)
 	}
 	if err := p.refuseForNow(p.checkConsumers(&s)); err != nil {
 		return err
 	}
-	if takesOver {
+	if p.way == abortFirst {
 		plan, err = p.prepareTakeOver(ctx, &s, plan)
 	} else {
 		p.backup, err = readBackup(ctx, p.setup, plan)
 	}
-	if err != nil || p.stuck != nil && len(p.changes) == 0 { // the abort will do all
+	if err != nil {
 		return err
+	}
+	if p.way == abortFirst && len(p.changes) == 0 { // the abort will do all
+		return nil
 	}
 	p.record.Keys = len(p.backup.before.Keys) + plan.Count(tree.Add) - plan.Count(tree.Delete)
 	if err := p.refuseForNow(p.prepareTrials(ctx)); err != nil {
@@ -108,8 +112,14 @@ func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 	if s.State == wire.RolloutStuck { // this run continues it
 		p.record.Previous, p.record.Reason = s.Rollout.Previous, s.Rollout.Reason
 	}
+	if p.way == watchAgain && s.Revision != s.Rollout.Revision { // without stages, an abort would undo the later writes too
+		p.record.Previous = 0
+	}
 	return nil
 }
+
+// isRehearsal reports whether another preparation follows after an abort. That one prints the warnings.
+func (p *preparation) isRehearsal() bool { return p.way == abortFirst && !p.dry }
 
 // prepareTakeOver returns the plan that will be left after the abort of a stuck rollout. The other checks are about
 // that one, so that their refusals come before the abort.
@@ -118,7 +128,7 @@ func (p *preparation) prepareTakeOver(ctx context.Context, s *wire.RolloutStatus
 	if err != nil {
 		return nil, err
 	}
-	p.stuck, p.changes, p.backup = s, rest.Changes, backupOf(p.setup, rest)
+	p.changes, p.backup = rest.Changes, backupOf(p.setup, rest)
 	if p.dry {
 		cli.Notef(p.app, "note: apply would first abort the stuck rollout of revision %d, and then roll out %s\n",
 			s.Rollout.Revision, term.CountOf(len(rest.Changes), "change"))
@@ -213,11 +223,11 @@ func (p *preparation) prepareTrials(ctx context.Context) error {
 // prepareStages gives the record its stages. It returns an error if they could not hold consumers back, or if
 // this rollout would release those of another one. The pipeline has its lock, so no other one can begin.
 func (p *preparation) prepareStages(ctx context.Context, s *wire.RolloutStatus) error {
-	continues := len(p.changes) == 0 && s.State == wire.RolloutStuck && s.Rollout.Stage != nil
+	continues := len(p.changes) == 0 && s.State == wire.RolloutStuck && s.Rollout.Stage != nil && p.way == ordinary
 	switch {
 	case continues && (s.HeldBy == "" || len(p.stages) > 0), continues && p.takesOver && isStuckInStages(s):
 		return p.continueStages(ctx)
-	case s.HeldBy != "" && p.stuck == nil:
+	case s.HeldBy != "" && p.way != abortFirst:
 		err := fmt.Errorf("the rollout of %s has stages left, so some consumers don't have its change. Nothing was changed\n"+
 			"End it first. To see how: %s%s", s.HeldBy, trees.StatusCommand(s.HeldBy), adviseAbort(s)+p.adviseTakeOver(s))
 		if err := p.refuseForNow(err); err != nil {
@@ -258,7 +268,7 @@ func (p *preparation) prepareStages(ctx context.Context, s *wire.RolloutStatus) 
 			"Nothing was changed. To keep them, an administrator can run: %s%s",
 			p.nameOf("stages"), term.CountOf(len(deleted), "key"), shell.Command("fencekv policy set %s --retention 30d", p.prefix), withoutStages)
 	}
-	if p.bake == 0 && p.check == "" && !p.isRehearsal {
+	if p.bake == 0 && p.check == "" && !p.isRehearsal() {
 		cli.Notef(p.app, "warning: without %s or --check, a stage ends as soon as its consumers are healthy, so a later crash can reach all%s\n",
 			cmp.Or(term.Mark(p.HasTarget(), "a bake"), "--bake"), p.adviseLine("To watch each stage", "bake: 1m"))
 	}

@@ -9,15 +9,17 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/steering"
 )
 
-// With --take-over, apply aborts a rollout in two cases:
+// With --take-over, apply aborts a rollout in three cases:
 //
 //  1. It has a new change, and a stuck rollout of its prefix holds consumers back. A record holds back only one
 //     change, so a new one on top would give the stuck values to everybody.
-//  2. It has resumed such a rollout, and has seen its change fail. See steering.Abort.
+//  2. It has the same change, but that rollout can never pass. See hasFailedForGood.
+//  3. It has resumed such a rollout, and has seen its change fail. See steering.Abort.
 //
 // It finds that out under the lock, and aborts after it has released the lock. The route then needs no admin right,
 // and plans don't take its writes for hotfixes.
@@ -70,15 +72,56 @@ func isStuckInStages(s *wire.RolloutStatus) bool {
 	return s.State == wire.RolloutStuck && s.HeldBy == s.Prefix
 }
 
+// way is how a run deals with the latest rollout of its prefix.
+type way int
+
+const (
+	ordinary   way = iota // as without --take-over
+	abortFirst            // abort it, and roll out the tree that the plan promises
+	watchAgain            // all consumers have its change, so only watch them, without its past
+)
+
+func (s *setup) chooseWay(ctx context.Context, now *wire.RolloutStatus) (way, error) {
+	switch {
+	case !s.takesOver || now.State != wire.RolloutStuck || now.Rollout.Stage == nil:
+		return ordinary, nil
+	case len(s.changes) > 0 && isStuckInStages(now):
+		return abortFirst, nil
+	case len(s.changes) > 0:
+		return ordinary, nil
+	}
+	switch hasFailed, err := s.hasFailedForGood(ctx); {
+	case err != nil || !hasFailed:
+		return ordinary, err
+	case isStuckInStages(now):
+		return abortFirst, nil
+	}
+	return watchAgain, nil
+}
+
+// hasFailedForGood reports whether a stuck rollout can never pass, even if all its consumers work now. An end counts
+// against a rollout for as long as that lasts, although an outage or a deployment may have caused it. Only a new
+// trial can tell.
+func (s *setup) hasFailedForGood(ctx context.Context) (bool, error) {
+	now, err := trees.ReadRollout(ctx, s.client, s.prefix, 1, withStages)
+	if err != nil {
+		return false, err
+	}
+	if trees.CountBlamed(now.Counts) > 0 { // a refusal comes first in the list. It is no matter of the past
+		return now.Consumers[0].State == wire.ConsumerLost, nil
+	}
+	return now.Stages.Failure != "", nil
+}
+
 // takeOver aborts a stuck rollout, and rolls out the tree that a plan promises. All checks of the plan have passed.
-func (s *setup) takeOver(ctx context.Context, stuck *wire.RolloutStatus, plan *plans.Plan, f *plans.Flags) error {
-	abortID := plan.AbortID(stuck.Rollout.Token)
+func (s *setup) takeOver(ctx context.Context, stuck *wire.Rollout, plan *plans.Plan, f *plans.Flags) error {
+	abortID := plan.AbortID(stuck.Token)
 	s.app.Host.OutliveReaders() // the change must follow the abort
-	if err := s.abort(ctx, stuck.Rollout.Token, takenOverReason, abortID); err != nil {
+	if err := s.abort(ctx, stuck.Token, takenOverReason, abortID); err != nil {
 		return err
 	}
 	if f.HasNotes(s.app) {
-		cli.Notef(s.app, "aborted the stuck rollout of revision %d. Its old values are back in the store\n", stuck.Rollout.Revision)
+		cli.Notef(s.app, "aborted the stuck rollout of revision %d. Its old values are back in the store\n", stuck.Revision)
 	}
 	var isRevert bool
 	err := s.app.WithToken(ctx, s.client, s.prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error {
