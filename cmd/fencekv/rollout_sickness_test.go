@@ -1,0 +1,101 @@
+package main
+
+import (
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// If this fails, one sick instance gives the dead password back to a whole service.
+func TestApplyKeepsCure(t *testing.T) {
+	const cure = "{password: new, size: 1}"
+	relapse := func(s *shop, j *job, after time.Duration) {
+		time.Sleep(after)
+		s.setBroken("w1", true)
+		time.Sleep(20 * time.Second)
+		s.setBroken("w1", false)
+		j.ends(wire.ExitRollout, "has cured a service, but one of its consumers is sick again")
+		j.says(0, "rollout abort")
+		s.fencekv("get app/password"+s.asCI, "", 0, "^new")
+		time.Sleep(20 * time.Second)
+		s.merge(cure, "--take-over").ends(0, "rolled out")
+		s.allHave("password=new")
+	}
+	t.Run("in the last bake", func(t *testing.T) {
+		inShop(t, func(s *shop) {
+			s.setPassword("new")
+			relapse(s, s.merge(cure, "--take-over"), 40*time.Second)
+		})
+	})
+	t.Run("in a resumed run", func(t *testing.T) {
+		inShop(t, func(s *shop) {
+			s.setPassword("new")
+			first := s.merge(cure, "--take-over")
+			time.Sleep(10 * time.Second)
+			first.kill()
+			time.Sleep(20 * time.Second)
+			relapse(s, s.merge(cure, "--take-over"), 40*time.Second)
+		})
+	})
+}
+
+// If this fails, nobody learns in time that a change can't be tested, or status later blames a dead pipeline.
+func TestApplyWarnsOfSickService(t *testing.T) {
+	inShop(t, func(s *shop) {
+		const change, warning = "{password: old, size: 2}", "fails its health check in 3 consumers, and passes it in none"
+		s.setPassword("")
+		s.fencekv("diff "+s.files(change)+s.asCI, "", 0, warning)
+		s.merge(change, "").ends(wire.ExitRollout, "(?s)"+warning+".*1 change applied.*can't be tested")
+		s.setPassword("old")
+		s.fencekv("rollout status app/ -o json"+s.asCI, "", wire.ExitRollout, `"case":"outage"`)
+		s.have("size=2", "w1")
+	})
+}
+
+// If this fails, a value that fails every second check rolls out without a word.
+func TestApplyWarnsOfFlapping(t *testing.T) {
+	inShop(t, func(s *shop) {
+		j := s.merge("{password: old, size: 2}", "")
+		for i := range 10 {
+			time.Sleep(5 * time.Second)
+			s.setBroken("w1", i%2 == 0)
+		}
+		j.ends(0, "(?s)has failed three health checks with the change: no database.*rolled out")
+		j.says(1, "three health checks")
+	})
+}
+
+// If this fails, a correction bakes without a word while instances fail, or CI is refused the shortcut.
+func TestCorrectionNamesShortcut(t *testing.T) {
+	const cure, note = "{password: new, size: 1}", "the bake keeps it from 2 failing consumers\n"
+	t.Run("first run", func(t *testing.T) {
+		inShop(t, func(s *shop) {
+			s.setPassword("new")
+			j := s.merge(cure, "")
+			j.ends(0, note+".*apply it again with --stages ''\n")
+			j.says(1, note)
+		})
+	})
+	t.Run("resumed run", func(t *testing.T) {
+		inShop(t, func(s *shop) {
+			s.setPassword("new")
+			var j *job
+			for range 2 {
+				j = s.merge(cure, "--take-over")
+				time.Sleep(25 * time.Second)
+				j.kill()
+			}
+			time.Sleep(20 * time.Second)
+			<-j.done
+			shortcut := regexp.MustCompile(note + ".*cancel this run, and then run: fencekv (.*)").FindStringSubmatch(j.out.String())
+			if shortcut == nil {
+				s.t.Fatalf("there is no shortcut in:\n%s", &j.out)
+			}
+			s.fencekv(shortcut[1]+s.asCI, "", 0, "accepted")
+			time.Sleep(20 * time.Second)
+			s.allHave("password=new")
+		})
+	})
+}
