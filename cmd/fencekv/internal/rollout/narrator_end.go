@@ -51,11 +51,12 @@ func warnOfSickMachines(a *cli.App, s *wire.RolloutStatus) {
 func (n *narrator) explainHold(ctx context.Context, t turn) {
 	n.announceFailure(t)
 	why, when := "the change may not be to blame", "When the consumers work again, run"
-	if t.step.Failure == steering.Relapsed {
+	isCure := t.step.Failure == steering.Relapsed
+	if isCure {
 		why, when = "the service failed with the old values too", "If the change is right, run"
 	}
 	cli.Notef(n.app, "Nothing was undone, because %s. Its rollout is stuck.\n%s\n%s the same apply to continue.\n", why, n.adviseUnchanged(ctx), when)
-	if t.state.HoldsBack() && !n.takesOver {
+	if t.state.HoldsBack() && !n.takesOver && !isCure {
 		cli.Notef(n.app, "With --take-over, that run can still undo the change.\n")
 	}
 }
