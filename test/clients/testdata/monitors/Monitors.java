@@ -35,6 +35,7 @@ final class Monitors {
       | java.lang.(Object#(<init>|equals|getClass|toString) | Iterable#forEach)
       | java.lang.System#(nanoTime|currentTimeMillis)
       | java.lang.Thread#(<init>|setDaemon|start|isAlive|currentThread|isInterrupted)
+      | java.lang.Thread#(get|set)ContextClassLoader
       | java.util.(\\w*(List|Map|Set|Deque)|Collections?|Objects|Optional\\w*|UUID|HexFormat)#.*
       | java.util.(stream|regex)[.].*
       | java.util.concurrent.atomic.AtomicReference#(get|set|getAndSet)
