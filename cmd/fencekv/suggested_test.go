@@ -41,7 +41,7 @@ func TestSuggestedCommands(t *testing.T) {
 	t.Parallel()
 	root, mentions := rootCommand(&cli.App{Stderr: io.Discard}), 0
 	flags := map[string]bool{"help": true, "version": true}
-	for _, foreign := range []string{"keys-only" /* etcdctl */, "input-type", "output-type" /* sops */, "no-defaults" /* mysql */} {
+	for _, foreign := range []string{"keys-only" /* etcdctl */, "input-type", "output-type" /* sops */, "no-defaults" /* mysql */, "fail" /* curl */} {
 		flags[foreign] = true
 	}
 	cli.Walk(root, func(cmd *cobra.Command) {
