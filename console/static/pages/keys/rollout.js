@@ -112,7 +112,8 @@ export function changeSummary({ change, rollout }) {
     isUnfinished(rollout) && !change?.rollout && summary(rollout, "Rollout: "));
 }
 
-export function whyStuck({ rollout, counts, untested = undefined }) {
+/** @param {{rollout?: any, counts: any, untested?: {why: string, over?: boolean}}} status */
+export function whyStuck({ rollout, counts, untested }) {
   if (rollout?.phase === "stuck" && untested) {
     return `The change is untested, because ${untested.why}. ` +
       `${untested.over ? "That is over. " : ""}Its values are still in the store.`;
@@ -156,9 +157,9 @@ export function endButtons(context, { prefix, change, rollout, counts, blamed },
   return [button("Abort", "abort"), button("Accept", "accept")];
 }
 
-/** @param {{refused: number, lost: number, unrelated?: number}} [counts] */
-function isBlamed(counts) {
-  return counts?.refused + counts?.lost > (counts?.unrelated ?? 0);
+/** @param {{refused?: number, lost?: number, unrelated?: number}} counts */
+function isBlamed({ refused = 0, lost = 0, unrelated = 0 } = {}) {
+  return refused + lost > unrelated;
 }
 
 function isUnfinished(rollout) {
