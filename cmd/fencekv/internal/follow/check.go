@@ -80,6 +80,19 @@ func (c Check) WarnIfItCannotFail(a *cli.App, flag string) {
 	}
 }
 
+// WarnOfScriptFlaws prints a warning if the check can't work as the value of a flag that takes only scripts.
+func (c Check) WarnOfScriptFlaws(a *cli.App, flag string) {
+	flaw := errors.New("it is a URL. Give a command, such as curl -sf URL")
+	if !c.IsURL() {
+		flaw = c.FindFlaw(a.Host)
+	}
+	if flaw != nil {
+		cli.Notef(a, "fencekv: warning: %s can't work: %v\n", flag, flaw)
+		return
+	}
+	c.WarnIfItCannotFail(a, flag)
+}
+
 var (
 	// loneCurl matches a call of curl whose options are all in sight, and whose exit code is that of the script.
 	loneCurl = regexp.MustCompile("^curl [^|;&`\n]*$")

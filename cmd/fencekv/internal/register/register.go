@@ -12,6 +12,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/fsm"
@@ -140,6 +141,9 @@ func register(ctx context.Context, a *cli.App, cfg config) error {
 		return failure(a, err)
 	}
 	defer c.Close()
+	if cfg.check != "" {
+		follow.Check(cfg.check).WarnOfScriptFlaws(a, "--check")
+	}
 	proc.ReapOrphans()
 	l := &listing{app: a, client: c.Client, cfg: cfg, key: wire.RegisteredKey(cfg.name, []byte(cfg.value))}
 	if len(cfg.argv) == 0 {
