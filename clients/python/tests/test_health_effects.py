@@ -170,3 +170,10 @@ class Effects(Story):
                         wait_for(lambda: not results)
                 about_check = [line for line in logs.output if "health check" in line]
                 self.assertEqual([doubt in line for line in about_check], [True])
+
+    def test_time_that_ends_before_the_first_check_warns(self):
+        with self.assertLogs("fencekv") as logs:
+            for within in 1, 1.5:
+                self.kv.config(self.key + "/", health=lambda: True, healthy_within=within).close()
+        warnings = [line for line in logs.output if "healthy_within" in line]
+        self.assertEqual(["healthy_within is 1s" in line for line in warnings], [True])

@@ -25,6 +25,10 @@ _FORK_WARNING = (
     "its connections, and can get each other's responses. Drop those connections with "
     "os.register_at_fork, as the section 'A check that uses a database' of the Python guide shows"
 )
+_HASTE_WARNING = (
+    "healthy_within is %gs, and the first health check comes after a second. So rollouts will "
+    "undo every change. Allow more, such as 60"
+)
 
 
 class HealthCheck:
@@ -41,6 +45,8 @@ class HealthCheck:
         only_forks: Callable[[], bool],
         publish: Callable[[dict[str, Any]], None],
     ) -> None:
+        if within <= _health.DELAY:
+            _log.warning(_HASTE_WARNING, within)
         self._function = HealthFunction(function)
         self._only_forks = only_forks
         self._publish = publish
