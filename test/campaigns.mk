@@ -11,10 +11,12 @@ simulations: ## 200 seeds of the simulated cluster, or SEEDS, on all cores, or J
 	@echo 'all $(or $(SEEDS),200) seeds passed'
 
 # Each 50 seeds are a process, because cobra keeps every command that has run in memory.
-rollouts: ## 2,000 stories of the model of a fleet, or SEEDS, on all cores, or JOBS; prints those that break a promise
+rollouts: ## 2,000 stories of the model of a fleet, or SEEDS, on all cores, or JOBS; prints those that break a promise, and counts each exception
 	$(GO) test -c -o bin/rollouts.test ./cmd/fencekv
 	@seq 1 50 $(or $(SEEDS),2000) | GOGC=400 GOMAXPROCS=1 xargs -n 1 -P $(or $(JOBS),$(shell getconf _NPROCESSORS_ONLN)) \
-		bin/rollouts.test -test.run '^TestModelOfFleet$$' -test.timeout 30m -model.seeds 50 -model.seed
+		bin/rollouts.test -test.run '^TestModelOfFleet$$' -test.timeout 30m -model.tally -model.seeds 50 -model.seed >bin/rollouts.log 2>&1; \
+		failed=$$?; awk -F '\t' '$$1 == "tally" { n[$$3] += $$2; next } $$0 != "PASS" { print } \
+		END { for (what in n) printf "%6d %s\n", n[what], what | "sort -k 2" }' bin/rollouts.log; exit $$failed
 	@echo 'all $(or $(SEEDS),2000) seeds passed'
 
 explore: ## every history of small stores, as long as an hour allows; DEPTH=4 for short ones only

@@ -47,6 +47,7 @@ type fleetService struct {
 	checked bool          // it has a health check
 	hangs   bool          // that gets no response if it fails
 	startup time.Duration // for which a program doesn't work after it has got its values
+	rotated time.Time     // since then its database accepts only the new password; may be zero
 
 	layers    []string
 	instances []*instance
@@ -68,7 +69,7 @@ type instance struct {
 	current  *program // nil while none runs
 	failures []fleetFailure
 
-	unwell period // its machine is broken, so its program runs but doesn't work
+	unwell trouble // its machine is broken, so its program runs but doesn't work
 	blip   bool   // its next health check fails by accident
 	checks int    // how many health checks have begun
 }
@@ -347,7 +348,10 @@ func (l *life) newProgram(values settings) *program {
 	if l.ending == "" {
 		l.programs = append(l.programs, p)
 		l.w.tell("  %s gets %s", l.name, values)
-		l.w.checkReach(p)
+		l.w.noteLoad(p)
+		if l.w.expectsRules() {
+			l.w.checkReach(p)
+		}
 	}
 	return p
 }
@@ -356,7 +360,7 @@ func (l *life) newProgram(values settings) *program {
 func (p *program) fate() (after time.Duration, cause *fleetChange) {
 	after = p.life.defect
 	for _, name := range settingNames {
-		if c := p.life.w.changeOf(p.values[name]); c.harms(p.life.service) && !c.sickens && (after == never || c.failsAfter < after) {
+		if c := p.life.w.changeOf(p.values[name]); c.harmsInstance(p.life.instance) && !c.sickens && (after == never || c.failsAfter < after) {
 			after, cause = c.failsAfter, c
 		}
 	}

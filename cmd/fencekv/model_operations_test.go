@@ -204,7 +204,7 @@ func (w *world) restore() {
 		for _, s := range slices.Clone(w.writes) {
 			changes := w.valueAt(s.key, newestRevision) != saved[s.key]
 			if changes {
-				w.writes = append(w.writes, storedWrite{revision, s.key, saved[s.key]})
+				w.writes = append(w.writes, storedWrite{revision, s.key, saved[s.key], time.Now()})
 			}
 			if changes && !strings.Contains(preview, s.key) || strings.Contains(preview, s.value) {
 				w.breaks(statusIsTrue, "the preview must name the keys that change, such as %s, and no values:\n%s", s.key, preview)

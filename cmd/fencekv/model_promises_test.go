@@ -115,10 +115,12 @@ func (w *world) lookAs(viewer, prefix string) view {
 		}
 		w.checkCounts(v)
 		w.checkCrashLoops(v)
-		w.checkBlame(v)
-		w.checkSuspects(v)
-		w.checkRestoreIsNamed(v)
-		w.checkCaches()
+		if w.expectsRules() {
+			w.checkBlame(v)
+			w.checkSuspects(v)
+			w.checkRestoreIsNamed(v)
+			w.checkCaches()
+		}
 	})
 	return v
 }

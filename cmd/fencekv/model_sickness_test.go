@@ -41,6 +41,13 @@ func (p period) contains(t time.Time) bool {
 	return !p.from.IsZero() && !t.Before(p.from) && (p.until.IsZero() || t.Before(p.until))
 }
 
+// trouble is something that may come and go.
+type trouble []period
+
+func (all trouble) contains(t time.Time) bool {
+	return slices.ContainsFunc(all, func(p period) bool { return p.contains(t) })
+}
+
 // noticeTime returns how long a service that has stopped working may count as healthy.
 func (s *fleetService) noticeTime() time.Duration {
 	if s.hangs {
@@ -67,20 +74,22 @@ func (l *life) checkHealth(ctx context.Context) error {
 }
 
 // begins starts some trouble, and waits until the store must know of it.
-func (w *world) begins(trouble *period, what string) {
+func (w *world) begins(periods *trouble, what string) {
 	w.locked(func() {
 		w.tell("%s", what)
-		*trouble = period{from: time.Now()}
+		*periods = append(*periods, period{from: time.Now()})
 	})
 	w.pass(sickeningTime + checkTimeout + delivery)
 }
 
 // ends lets some trouble end, unless it has done so already.
-func (w *world) ends(trouble *period, what string) {
+func (w *world) ends(periods *trouble, what string) {
 	w.locked(func() {
-		if trouble.contains(time.Now()) {
-			w.tell("%s", what)
-			trouble.until = time.Now()
+		for n, p := range *periods {
+			if p.contains(time.Now()) {
+				w.tell("%s", what)
+				(*periods)[n].until = time.Now()
+			}
 		}
 	})
 }
@@ -123,17 +132,53 @@ func (p *program) worksAt(t time.Time) bool {
 	ready, needsDatabase := p.from.Add(s.startup), true
 	for _, value := range p.values {
 		c := w.changeOf(value)
-		if c.harms(s) && c.sickens && t.Sub(ready) >= c.failsAfter-atStart {
+		if c.sickensAt(p, t) {
 			return false
 		}
 		if c != nil && c.standby {
 			needsDatabase = false
 		}
 	}
-	if needsDatabase && w.outage.contains(t) {
+	if needsDatabase && w.outage.contains(t) || p.life.isLockedOut(p.values, t) {
 		return false
 	}
 	return !t.Before(ready) && !p.draining.contains(t) && !p.life.unwell.contains(t)
+}
+
+// sickensAt reports whether a change, which may be nil, keeps a program that has it from working at some time.
+func (c *fleetChange) sickensAt(p *program, t time.Time) bool {
+	if !c.harmsInstance(p.life.instance) || !c.sickens {
+		return false
+	}
+	since := p.from.Add(p.life.service.startup)
+	if c.overloads {
+		since = c.reachedAll
+	}
+	return !since.IsZero() && t.Sub(since) >= c.failsAfter-atStart
+}
+
+// noteLoad is called when a program gets its values. A value may harm its service only once all instances have it.
+func (w *world) noteLoad(p *program) {
+	for _, value := range p.values {
+		c := w.changeOf(value)
+		if c == nil || !c.overloads || c.victim != p.life.service || !c.reachedAll.IsZero() {
+			continue
+		}
+		lacksIt := func(i *instance) bool { return i != p.life.instance && !i.values().has(c) }
+		if !slices.ContainsFunc(c.victim.instances, lacksIt) {
+			w.tell("  %s now overloads %s", value, c.victim.name)
+			c.reachedAll = time.Now()
+		}
+	}
+}
+
+// isLockedOut reports whether the database refuses the password among some values.
+func (i *instance) isLockedOut(values settings, t time.Time) bool {
+	rotated, c := i.service.rotated, i.w.changeOf(values["password"])
+	if rotated.IsZero() || t.Before(rotated) {
+		return false
+	}
+	return c == nil || !c.rotates
 }
 
 // wasEver reports whether the program has worked, or has not, at any moment of the last d. A drain stops that clock.

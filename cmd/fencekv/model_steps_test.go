@@ -28,6 +28,10 @@ type fleetChange struct {
 	retired     bool          // it was good until it was replaced, and only a restore brings it back
 	sickens     bool          // the bad value ends no process, and only a health check notices it
 	standby     bool          // programs with this value don't need the database of an outage
+	overloads   bool          // the sickening value has its effect only once all instances of its victim have it
+	spares      *instance     // that the bad value doesn't harm; may be nil
+	rotates     bool          // the value is the database's new password
+	merged      settings      // all files of the repository; nil unless CI applies them
 
 	*machine // of its command
 	w        *world
@@ -42,6 +46,10 @@ type fleetChange struct {
 	orphaned bool // its pipeline was killed
 	accepted bool // somebody has then given it to all
 	aborted  bool // somebody has undone it on purpose
+
+	reachedAll time.Time // when an overloading value has begun to act
+	firstWrite int       // how many writes the store had before its first command
+	started    time.Time // its last command
 }
 
 func (c *fleetChange) isBad() bool { return c != nil && c.failsAfter != never }
@@ -49,6 +57,8 @@ func (c *fleetChange) isBad() bool { return c != nil && c.failsAfter != never }
 func (c *fleetChange) harms(s *fleetService) bool {
 	return c.isBad() && (c.victim == nil || c.victim == s)
 }
+
+func (c *fleetChange) harmsInstance(i *instance) bool { return c.harms(i.service) && c.spares != i }
 
 func (c *fleetChange) isWatched() bool { return c.method != "put" && c.method != "apply" }
 
@@ -65,8 +75,16 @@ func (c *fleetChange) prefix() string {
 // shapeOf begins the value of a change's second key.
 const shapeOf = "shape-of-"
 
+// values returns those that its command gives to its layer.
+func (c *fleetChange) values() settings {
+	if c.merged != nil {
+		return maps.Clone(c.merged)
+	}
+	return settings{c.name: c.value}
+}
+
 func (c *fleetChange) file() string {
-	layers := map[string]settings{c.layer: {c.name: c.value}}
+	layers := map[string]settings{c.layer: c.values()}
 	if c.alsoIn != "" {
 		if layers[c.alsoIn] == nil {
 			layers[c.alsoIn] = settings{}
@@ -102,6 +120,9 @@ func (c *fleetChange) commandLine() string {
 	}
 	if slices.ContainsFunc(c.w.services, func(s *fleetService) bool { return s.checked }) {
 		bake, timeout = healthBake, healthTimeout
+	}
+	if c.merged != nil {
+		return "apply --take-over " + c.writeTarget(bake, timeout)
 	}
 	if c.target {
 		return "apply " + c.writeTarget(bake, timeout)
@@ -213,20 +234,34 @@ func (w *world) killLeader() {
 
 // begin starts the command that makes a change.
 func (w *world) begin(c *fleetChange) *fleetChange {
+	w.makeUp(c)
+	w.startCommand(c)
+	w.await(time.Minute, func() bool { return c.exited || c.revision != 0 })
+	return c
+}
+
+// makeUp gives a change its value.
+func (w *world) makeUp(c *fleetChange) {
 	w.locked(func() {
 		w.changes = append(w.changes, c)
-		c.w = w
+		c.w, c.firstWrite = w, len(w.writes)
 		c.value = fmt.Sprint(map[time.Duration]string{never: "good", atStart: "refused", late: "crashing"}[c.failsAfter], len(w.changes))
 		if c.sickens {
 			c.value = fmt.Sprint("sickening", len(w.changes), "-after-", c.failsAfter)
 		}
+		if c.rotates {
+			c.value = fmt.Sprint("password", len(w.changes))
+		}
+		if c.overloads {
+			c.value += "-of-load"
+		}
 		if c.victim != nil {
 			c.value += "-for-" + c.victim.name
 		}
+		if c.spares != nil {
+			c.value += "-but-" + c.spares.name
+		}
 	})
-	w.startCommand(c)
-	w.await(time.Minute, func() bool { return c.exited || c.revision != 0 })
-	return c
 }
 
 // runAgain repeats the command of a pipeline that was killed.
@@ -237,20 +272,27 @@ func (w *world) runAgain(c *fleetChange) {
 }
 
 func (w *world) startCommand(c *fleetChange) {
-	m := w.newMachine()
+	m, principal := w.newMachine(), "admin"
+	if c.merged != nil {
+		principal = "ci"
+	}
 	w.locked(func() {
-		c.machine, c.exited = m, false
+		c.machine, c.exited, c.started = m, false, time.Now()
 		w.tell("%s=%s: fencekv %s", c.name, c.value, c.commandLine())
 	})
 	w.running.Go(func() {
 		defer m.kill()
 		app := &cli.App{Dial: m.dial, Stdin: strings.NewReader(c.file())}
-		code := w.execute(m.alive, "admin", app, c, c.commandLine()+" --yes")
+		code := w.execute(m.alive, principal, app, c, c.commandLine()+" --yes")
 		w.locked(func() {
 			c.exited, c.code = true, code
 			if code != 0 && m.alive.Err() == nil {
 				_, why, _ := strings.Cut(c.output, "fencekv: ")
 				w.tell("  %s: exit code %d: %s", c.value, code, strings.TrimSpace(why))
+			}
+			if code == 0 && c.isWatched() {
+				w.tell("  %s: exit code 0", c.value)
+				w.checkSuccess(c)
 			}
 		})
 	})
@@ -258,14 +300,19 @@ func (w *world) startCommand(c *fleetChange) {
 
 // finish waits for the command of a change.
 func (w *world) finish(c *fleetChange) *fleetChange {
-	if !w.await(10*time.Minute, func() bool { return c.alive.Err() != nil }) {
+	if !w.await(20*time.Minute, func() bool { return c.alive.Err() != nil }) {
 		w.t.Fatalf("the command for %s does not end:\n%s", c.value, c.output)
 	}
 	if c.orphaned {
 		w.pass(expiry)
 	}
 	w.pass(delivery)
-	w.check(func() { w.checkOutcome(c) })
+	w.check(func() {
+		w.checkUndoHelps(c)
+		if w.expectsRules() {
+			w.checkOutcome(c)
+		}
+	})
 	return c
 }
 

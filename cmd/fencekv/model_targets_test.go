@@ -18,8 +18,12 @@ const (
 
 // writeTarget returns the path of a target that reads the change from standard input.
 func (c *fleetChange) writeTarget(bake, timeout time.Duration) string {
-	text := fmt.Sprintf("fencekvTarget: 1\nprefix: %s\nsource: '-'\nprune: false\nstages: [%s]\nbake: %s\nrollout-timeout: %s\n",
-		c.prefix(), strings.TrimPrefix(c.method, "rollout"), bake, timeout)
+	version := 1
+	if c.merged != nil {
+		version = 2
+	}
+	text := fmt.Sprintf("fencekvTarget: %d\nprefix: %s\nsource: '-'\nprune: false\nstages: [%s]\nbake: %s\nrollout-timeout: %s\n",
+		version, c.prefix(), strings.TrimPrefix(c.method, "rollout"), bake, timeout)
 	path := filepath.Join(c.w.dir, c.value+".target.yaml")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		c.w.t.Error(err)

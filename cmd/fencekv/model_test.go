@@ -12,11 +12,15 @@ import (
 var (
 	modelSeeds = flag.Uint64("model.seeds", 16, "how many stories TestModelOfFleet draws")
 	modelSeed  = flag.Uint64("model.seed", 1, "the seed of the first one")
+	modelTally = flag.Bool("model.tally", false, "print how often each outcome was checked, and each exception was needed")
 )
 
 // If this fails, one of the promises about rollouts is broken.
 func TestModelOfFleet(t *testing.T) {
 	t.Parallel()
+	if *modelTally {
+		t.Cleanup(tally.print)
+	}
 	for seed := *modelSeed; seed < *modelSeed+*modelSeeds; seed++ {
 		nodes := 1
 		if seed%16 == 0 { // only these stories kill a leader
@@ -26,6 +30,9 @@ func TestModelOfFleet(t *testing.T) {
 		if seed%4 == 0 {
 			story := targetStories[int(seed/4)%len(targetStories)]
 			t.Run(fmt.Sprint("target-", seed), func(t *testing.T) { inWorld(t, seed, 1, story) })
+		}
+		if seed%4 == 3 {
+			t.Run(fmt.Sprint("merges-", seed), func(t *testing.T) { inWorld(t, seed, 1, (*world).drawMerges) })
 		}
 		if seed%4 == 1 {
 			t.Run(fmt.Sprint("health-", seed), func(t *testing.T) {

@@ -33,6 +33,8 @@ import (
 //	model_targets_test.go     drawn tasks and recycled workers during the rollout of a target
 //	model_sickness_test.go    programs that run but don't work, and the checks for them
 //	model_health_test.go      drawn stories of services with a health check
+//	model_merges_test.go      drawn merges that a pipeline applies amid trouble
+//	model_outcomes_test.go    the checks that know only what happens to the services
 
 const sharedLayer = "cfg/defaults/"
 
@@ -60,13 +62,16 @@ type world struct {
 	restored     uint64 // the revision at which a restore has left the store
 	restoredAt   time.Time
 	databaseBack time.Time // until then, checks fail that need the database
-	outage       period    // of the database that health checks need
+	outage       trouble   // of the database that health checks need
+
+	repository *repository // nil unless the story is about merges
 }
 
 // storedWrite is one write of a key, whoever has made it.
 type storedWrite struct {
 	revision   uint64
 	key, value string // the value is empty after a delete
+	at         time.Time
 }
 
 // settings are the values of a program, by name.
@@ -178,11 +183,11 @@ func (w *world) recordWrites(prefix string, after uint64) {
 			for _, k := range e.Changes {
 				value, _ := k.Bytes()
 				replaced := w.changeOf(w.valueAt(k.Key, newestRevision))
-				w.writes = append(w.writes, storedWrite{k.Revision, k.Key, string(value)})
+				w.writes = append(w.writes, storedWrite{k.Revision, k.Key, string(value), time.Now()})
 				w.tell("  revision %d: %s=%s", k.Revision, k.Key, value)
 				if c := w.changeOf(string(value)); c != nil && c.revision == 0 {
 					c.revision, c.written, c.replaces = k.Revision, time.Now(), replaced
-				} else if replaced != nil {
+				} else if replaced != nil && w.expectsRules() {
 					w.checkUndo(replaced)
 				}
 			}
@@ -207,6 +212,10 @@ func (w *world) tell(format string, args ...any) {
 		w.story = append(w.story, fmt.Sprintf("%6.1fs ", time.Since(w.began).Seconds())+fmt.Sprintf(format, args...))
 	}
 }
+
+// expectsRules reports whether the checks run that know whom a rollout must blame and admit. They assume that
+// troubles come one at a time.
+func (w *world) expectsRules() bool { return w.repository == nil }
 
 const newestRevision = ^uint64(0)
 
