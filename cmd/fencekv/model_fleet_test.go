@@ -70,8 +70,8 @@ type instance struct {
 	failures []fleetFailure
 
 	unwell trouble // its machine is broken, so its program runs but doesn't work
-	blip   bool   // its next health check fails by accident
-	checks int    // how many health checks have begun
+	blip   bool    // its next health check fails by accident
+	checks int     // how many health checks have begun
 }
 
 // fleetFailure is one refusal, crash or death.

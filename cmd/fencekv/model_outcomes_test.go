@@ -35,7 +35,7 @@ const (
 var allExceptions = []exception{unprovenCure, sharedCure, inheritedValue, crashLoop}
 
 const (
-	noticedWithin = 20 * time.Second                     // three checks have failed by then
+	noticedWithin = 20 * time.Second                           // three checks have failed by then
 	provenAfter   = healingTime + checkTimeout + 2*time.Second // two checks have passed by then
 )
 

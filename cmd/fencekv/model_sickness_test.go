@@ -199,7 +199,7 @@ func (p *program) wasEver(works bool, d time.Duration) bool {
 func (w *world) checkHealthReport(v view, c wire.Consumer, l *life) {
 	wasLately := func(works bool, d time.Duration) bool {
 		return slices.ContainsFunc(l.programs, func(p *program) bool {
-			return (!p.Over() || !w.isKnown(p.until, false)) && p.wasEver(works, d)
+			return (!p.Over() || !w.isKnown(p.until, l.ending == killed)) && p.wasEver(works, d)
 		})
 	}
 	switch {
