@@ -119,7 +119,8 @@ func (w *world) drawTroubleDuring(c *fleetChange) {
 	last := strings.Count(c.method, ",") + 2
 	stage := drawFrom(w, 1, 1+w.IntN(last), last, last)
 	isOpen := func() bool { return !c.isStaged() || strings.Contains(c.output, fmt.Sprintf("stage %d of ", stage)) }
-	if c.overloads && w.oneIn(2) { // few other moments can hide so much
+	hidesLoad := c.overloads && w.oneIn(2)
+	if hidesLoad { // the value has begun to act, and the store doesn't know yet
 		w.await(time.Hour, func() bool { return c.exited || !c.reachedAll.IsZero() })
 		w.pass(c.failsAfter)
 		w.drawPause(healingTime)
@@ -128,7 +129,11 @@ func (w *world) drawTroubleDuring(c *fleetChange) {
 		w.drawPause(drawFrom(w, noticedWithin, noticedWithin, healthyWithin))
 	}
 	i := drawFrom(w, w.instances("")...)
-	switch w.IntN(14) {
+	kind := w.IntN(14)
+	if hidesLoad && w.oneIn(2) {
+		kind = 0
+	}
+	switch kind {
 	case 0, 1, 2, 3, 4:
 		w.writeBeside(w.repository.other)
 	case 5, 6, 7:
