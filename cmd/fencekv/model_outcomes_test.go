@@ -29,10 +29,11 @@ const (
 	unprovenCure   exception = "Unproven cure"
 	sharedCure     exception = "Shared cure"
 	inheritedValue exception = "Inherited value"
+	brokenCanary   exception = "Broken canary"
 	crashLoop      exception = "Crash loop"
 )
 
-var allExceptions = []exception{unprovenCure, sharedCure, inheritedValue, crashLoop}
+var allExceptions = []exception{unprovenCure, sharedCure, brokenCanary, crashLoop, inheritedValue}
 
 const (
 	noticedWithin = 20 * time.Second                           // three checks have failed by then
@@ -116,6 +117,8 @@ func (w *world) checkHealingMerge(c *fleetChange) {
 		case c.code == 0 && behind == nil:
 		case w.hadCrashLoop(c.started):
 			w.excuse(nextMergeHeals, crashLoop)
+		case c.code != 0 && slices.ContainsFunc(w.services, (*fleetService).hasOnlyBrokenCanaries):
+			w.excuse(nextMergeHeals, brokenCanary)
 		case c.code != 0:
 			w.breaks(nextMergeHeals, "the files are right, but apply has failed:\n%s", c.output)
 		default:
@@ -285,6 +288,19 @@ func (w *world) findUnhealed() *instance {
 		}
 	}
 	return nil
+}
+
+// hasOnlyBrokenCanaries reports whether a service looks just like one in an outage: all instances that have
+// right values are on broken machines.
+func (s *fleetService) hasOnlyBrokenCanaries() (has bool) {
+	for _, i := range s.instances {
+		isBroken, suits := i.unwell.contains(time.Now()), i.suits(i.values())
+		if suits && !isBroken {
+			return false
+		}
+		has = has || suits
+	}
+	return has
 }
 
 // hadCrashLoop reports whether an instance has crashed twice in the minute before some time.
