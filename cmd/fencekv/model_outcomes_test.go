@@ -26,14 +26,14 @@ const (
 type exception string
 
 const (
-	unprovenCure   exception = "Unproven cure"
-	sharedCure     exception = "Shared cure"
-	inheritedValue exception = "Inherited value"
-	brokenCanary   exception = "Broken canary"
-	crashLoop      exception = "Crash loop"
+	unprovenCure     exception = "Unproven cure"
+	sharedCure       exception = "Shared cure"
+	inheritedFailure exception = "Inherited failure"
+	brokenCanary     exception = "Broken canary"
+	crashLoop        exception = "Crash loop"
 )
 
-var allExceptions = []exception{unprovenCure, sharedCure, brokenCanary, crashLoop, inheritedValue}
+var allExceptions = []exception{unprovenCure, sharedCure, brokenCanary, crashLoop, inheritedFailure}
 
 const (
 	noticedWithin = 20 * time.Second                           // three checks have failed by then
@@ -48,7 +48,7 @@ func TestModelHasDocumentedExceptions(t *testing.T) {
 		t.Fatal(err)
 	}
 	var documented []exception
-	for _, row := range regexp.MustCompile(`(?m)^\| ([^|]+) \| \d \|`).FindAllSubmatch(page, -1) {
+	for _, row := range regexp.MustCompile(`(?m)^\| ([^|]+) \| [\d, ]+ \|`).FindAllSubmatch(page, -1) {
 		documented = append(documented, exception(row[1]))
 	}
 	if diff := cmp.Diff(allExceptions, documented); diff != "" {
@@ -95,7 +95,7 @@ func (w *world) checkFailedMerge(c *fleetChange) {
 		switch {
 		case victim == nil, c.hasCured():
 		case victim.gotAt(bad).Before(c.started):
-			w.excuse(failureIsUndone, inheritedValue)
+			w.excuse(failureIsUndone, inheritedFailure)
 		default:
 			w.breaks(failureIsUndone, "%s was healthy, and keeps %s:\n%s", victim.name, bad.value, c.output)
 		}
@@ -119,6 +119,8 @@ func (w *world) checkHealingMerge(c *fleetChange) {
 			w.excuse(nextMergeHeals, crashLoop)
 		case c.code != 0 && slices.ContainsFunc(w.services, (*fleetService).hasOnlyBrokenCanaries):
 			w.excuse(nextMergeHeals, brokenCanary)
+		case c.code != 0 && c.hasInheritedBrokenMachine():
+			w.excuse(nextMergeHeals, inheritedFailure)
 		case c.code != 0:
 			w.breaks(nextMergeHeals, "the files are right, but apply has failed:\n%s", c.output)
 		default:
@@ -301,6 +303,20 @@ func (s *fleetService) hasOnlyBrokenCanaries() (has bool) {
 		has = has || suits
 	}
 	return has
+}
+
+// hasInheritedBrokenMachine reports whether a machine has broken since an earlier run gave it the change. That looks
+// just like a value that is bad for this machine.
+func (c *fleetChange) hasInheritedBrokenMachine() bool {
+	for _, part := range c.parts() {
+		for _, i := range c.w.instances(c.layer) {
+			isInherited := i.values().has(part) && i.gotAt(part).Before(c.started)
+			if isInherited && i.unwell.contains(time.Now()) && i.wasHealthyBefore(part) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // hadCrashLoop reports whether an instance has crashed twice in the minute before some time.
