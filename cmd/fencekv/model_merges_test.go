@@ -218,6 +218,20 @@ var fixedMerges = map[string]func(*world){
 		w.pass(2 * noticedWithin)
 		w.checkHealingMerge(w.finishMerge(w.rerun()))
 	},
+	"a machine breaks during an earlier rollout": func(w *world) {
+		web := w.deployChecked(2)
+		w.breakMachines(web.instances[:1])
+		w.finishMerge(w.merge(&fleetChange{name: "limit"}))
+		w.checkHealingMerge(w.finishMerge(w.merge(&fleetChange{name: "limit"})))
+	},
+	"nothing to write while a broken machine tries another write": func(w *world) {
+		web := w.deployChecked(2)
+		w.breakMachines(web.instances[:1])
+		w.pass(noticedWithin)
+		w.writeBeside(sharedLayer)
+		w.pass(noticedWithin)
+		w.checkHealingMerge(w.finishMerge(w.merge(&fleetChange{name: "revert"})))
+	},
 	"the oldest instances are sick": func(w *world) {
 		web := w.deployChecked(5)
 		w.breakMachines(web.instances[:4])

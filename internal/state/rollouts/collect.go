@@ -170,7 +170,7 @@ func (sc *scope) relate(f *failureFacts, prefixes []string) *failureFacts {
 	f.cured = sc.isSparedByCure(x, sc.unfinished())
 	if r.Changes == 0 { // the pipeline only watches the keys as they are
 		f.hasChange = x.last.said == nil || !sc.anyChanges(prefixes, func(c *changes) bool { return c.since(x.latest.revision) })
-		f.beganWithChange = !x.isSickness() || x.began.has(sc.writeOf(sc.unfinished())) // or a broken machine would fail each run
+		f.beganWithChange = !x.isSickness() || sc.isWatchedSickness(f) // or a broken machine would fail each run
 		return f
 	}
 	found := sc.examine(x)
@@ -181,6 +181,16 @@ func (sc *scope) relate(f *failureFacts, prefixes []string) *failureFacts {
 	isWorse := x.first.hasDiedTrying() && x.instance.service.crashing == nil
 	f.explained = !isWorse && sc.hasOlderCause(x.instance.service, x.latest)
 	return f
+}
+
+// isWatchedSickness reports whether a sickness counts against a pipeline that has written nothing itself.
+func (sc *scope) isWatchedSickness(f *failureFacts) bool {
+	if change := sc.writeOf(sc.unfinished()); change != 0 {
+		return f.failure.began.has(change)
+	}
+	onset := f.failure.first.firstSickReport()
+	isNew := onset != nil && onset.Revision > sc.rollout.Revision
+	return isNew || f.suspected
 }
 
 // concerns reports whether the rollout is about keys under some prefixes.
@@ -223,6 +233,10 @@ func (sc *scope) olderCauses(s *service) []*comparison {
 	for _, i := range s.instances {
 		f := sc.collectOwn(i)
 		if !f.isKnownToFail() || !f.open.suspected || f.open.failure.began.has(sc.rollout.Revision) {
+			continue
+		}
+		// A machine that broke during an earlier change has suspects too, but the rest of its service works with them.
+		if f.open.failure.isSickness() && sc.collectCure(s, sc.rollout.Revision).oldWork {
 			continue
 		}
 		if found := sc.examine(f.open.failure); !found.own && !sc.isFailedCorrection(f.open.failure) && !slices.Contains(causes, found.comparison) {
