@@ -26,14 +26,15 @@ const (
 type exception string
 
 const (
-	unprovenCure     exception = "Unproven cure"
-	sharedCure       exception = "Shared cure"
-	inheritedFailure exception = "Inherited failure"
-	brokenCanary     exception = "Broken canary"
-	crashLoop        exception = "Crash loop"
+	unprovenCure       exception = "Unproven cure"
+	sharedCure         exception = "Shared cure"
+	inheritedFailure   exception = "Inherited failure"
+	brokenCanary       exception = "Broken canary"
+	unreportedSickness exception = "Unreported sickness"
+	crashLoop          exception = "Crash loop"
 )
 
-var allExceptions = []exception{unprovenCure, sharedCure, brokenCanary, crashLoop, inheritedFailure}
+var allExceptions = []exception{unprovenCure, sharedCure, brokenCanary, unreportedSickness, crashLoop, inheritedFailure}
 
 const (
 	noticedWithin = 20 * time.Second                           // three checks have failed by then
@@ -121,6 +122,8 @@ func (w *world) checkHealingMerge(c *fleetChange) {
 			w.excuse(nextMergeHeals, brokenCanary)
 		case c.code != 0 && c.hasInheritedBrokenMachine():
 			w.excuse(nextMergeHeals, inheritedFailure)
+		case c.code != 0 && w.hadUnreportedSickness(c.started):
+			w.excuse(nextMergeHeals, unreportedSickness)
 		case c.code != 0:
 			w.breaks(nextMergeHeals, "the files are right, but apply has failed:\n%s", c.output)
 		default:
@@ -317,6 +320,18 @@ func (c *fleetChange) hasInheritedBrokenMachine() bool {
 		}
 	}
 	return false
+}
+
+// hadUnreportedSickness reports whether a machine broke just as it got other values, and was still within the time
+// for their first check at some moment.
+func (w *world) hadUnreportedSickness(at time.Time) bool {
+	return slices.ContainsFunc(w.instances(""), func(i *instance) bool {
+		p := i.programAt(at)
+		if p == nil || at.Sub(p.from) > healthyWithin+checkInterval {
+			return false
+		}
+		return i.unwell.contains(at) && i.unwell.contains(p.from.Add(checkInterval)) && !i.unwell.contains(p.from.Add(-noticedWithin))
+	})
 }
 
 // hadCrashLoop reports whether an instance has crashed twice in the minute before some time.
