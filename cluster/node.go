@@ -250,7 +250,7 @@ func (n *Node) Watch(ctx context.Context, prefix string, after uint64) (*watch.W
 	return n.store.Changes.Watch(ctx, prefix, after)
 }
 
-// WatchWakeups returns how often a Watcher of this node has become ready.
+// WatchWakeups returns how often a new event has made a Watcher of this node ready.
 func (n *Node) WatchWakeups() uint64 { return n.store.Changes.Wakeups() }
 
 // Restore replaces the contents of the store with the image in r, on all nodes at once. It changes

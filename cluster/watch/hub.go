@@ -93,7 +93,7 @@ func (h *Hub) Wake() {
 	}()
 }
 
-// Wakeups returns how often a watcher has become ready. One that is ready already doesn't count again.
+// Wakeups returns how often a new event has made a watcher ready. One that is ready already doesn't count again.
 func (h *Hub) Wakeups() uint64 { return h.wakeups.Load() }
 
 // startDelivery starts the goroutine that delivers events, unless it is running or nobody watches.

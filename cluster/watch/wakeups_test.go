@@ -23,5 +23,7 @@ func TestWakeupsCountWatchersThatBecomeReady(t *testing.T) {
 		check("while both are still ready", 2)
 		<-first.Ready()
 		check("after one has run", 3)
+		s.watch("app/", 1).Close()
+		check("after a watch of old events, which its caller has asked for", 3)
 	})
 }

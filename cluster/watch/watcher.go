@@ -85,7 +85,9 @@ func (w *Watcher) add(e *Event, start uint64) {
 		w.end(ErrSlow)
 		return
 	}
-	w.signal()
+	if w.signal() {
+		w.hub.wakeups.Add(1)
+	}
 }
 
 // end ends the watch. It drops the queue, because a slow watcher would only hold on to its memory.
@@ -100,10 +102,12 @@ func (w *Watcher) end(reason error) {
 	w.signal()
 }
 
-func (w *Watcher) signal() {
+// signal makes w ready. It reports false if w is ready already.
+func (w *Watcher) signal() bool {
 	select {
 	case w.ready <- struct{}{}:
-		w.hub.wakeups.Add(1)
+		return true
 	default:
+		return false
 	}
 }

@@ -186,13 +186,15 @@ type countedConn struct {
 	leave    func()
 	turn     atomic.Pointer[turn] // nil unless it has begun and not ended
 	lap      atomic.Pointer[lap]  // of the last read
+	activity activity
 }
 
 // Read implements net.Conn.
 func (c *countedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if _, polled := c.socket.(*net.TCPConn); polled && n > 0 { // a simulated network has no place in Go's queue
-		c.lap.Store(c.listener.intake.admit(c.lap.Load()))
+		c.lap.Store(c.listener.intake.admit(c.activity.laneOfRead(), c.lap.Load()))
+		c.activity.note()
 	}
 	return n, err
 }
@@ -218,6 +220,7 @@ func (c *countedConn) endTurn() {
 // Write implements net.Conn.
 func (c *countedConn) Write(b []byte) (int, error) {
 	c.endTurn()
+	c.activity.note()
 	return c.Conn.Write(b)
 }
 

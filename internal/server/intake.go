@@ -31,7 +31,7 @@ const (
 // Timers don't wait there. The node would take its leader for dead, and its disk for stalled.
 //
 // A lap is the time that input needs to get through Go's queue. Once a lap has lasted maxLap, the input of clients
-// waits here instead, in the same order. So the lap ends soon, and the next one lets more in. Nothing is refused, and
+// waits here instead, in an inputQueue. So the lap ends soon, and the next one lets more in. Nothing is refused, and
 // nobody waits while a processor is idle.
 //
 // Other work can make every lap long, and holding input back doesn't shorten those. So each lap has places for input
@@ -55,15 +55,9 @@ type intake struct {
 	waiting      atomic.Int64        // the length of queue
 
 	mu     sync.Mutex // guards the fields below
-	queue  []input
+	queue  inputQueue
 	woken  int // have left the queue, and not run yet
 	earned int // places that the watchers of the last lap add to the next one
-}
-
-// input is what a connection has read, while that waits.
-type input struct {
-	arrived  time.Time
-	admitted chan struct{}
 }
 
 type lap struct {
@@ -91,7 +85,7 @@ func (in *intake) metric() prometheus.Collector {
 
 // admit returns when the node has time for what a connection has read. last is what it has returned for that
 // connection before. Within one lap, a connection waits only once, so that a large body doesn't crawl.
-func (in *intake) admit(last *lap) *lap {
+func (in *intake) admit(from inputLane, last *lap) *lap {
 	now := in.lap.Load()
 	switch {
 	case now == nil:
@@ -102,25 +96,26 @@ func (in *intake) admit(last *lap) *lap {
 	case now == last, in.waiting.Load() == 0 && now.take():
 		return now
 	}
-	return in.wait()
+	return in.wait(from)
 }
 
 // giveWay is socket.Yield that also lets the input go first that waits here. That part has no limit.
 func (in *intake) giveWay(limit time.Duration) {
 	in.yield(limit)
-	if in.waiting.Load() > 0 {
-		in.wait()
+	if in.waiting.Load() == 0 {
+		return
 	}
+	in.mu.Lock()
+	longest := in.queue.longestLane()
+	in.mu.Unlock()
+	in.wait(longest)
 }
 
 // behind returns how long the oldest input has waited here.
 func (in *intake) behind() time.Duration {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if len(in.queue) == 0 {
-		return 0
-	}
-	return time.Since(in.queue[0].arrived)
+	return in.queue.longestWait()
 }
 
 func (in *intake) begin() {
@@ -138,7 +133,7 @@ func (in *intake) runLaps() {
 		in.yield(lostLap)
 		in.mu.Lock()
 		in.earned = int((in.wakeups() - in.lap.Load().wakeups) / wakeupsPerPlace)
-		if more = len(in.queue) > 0; more {
+		if more = in.waiting.Load() > 0; more {
 			in.startLap()
 		} else {
 			in.lap.Store(nil)
@@ -157,14 +152,14 @@ func (in *intake) startLap() {
 	in.lap.Store(next)
 }
 
-func (in *intake) wait() *lap {
+func (in *intake) wait(from inputLane) *lap {
 	own := input{time.Now(), make(chan struct{})}
 	in.mu.Lock()
 	if in.lap.Load() == nil {
 		in.mu.Unlock()
 		return nil
 	}
-	in.queue = append(in.queue, own)
+	in.queue.add(from, own)
 	in.waiting.Add(1)
 	in.mu.Unlock()
 
@@ -188,9 +183,12 @@ func (in *intake) wait() *lap {
 
 // wake lets readers go, until so many have yet to run. It needs in.mu.
 func (in *intake) wake(most int) {
-	for ; in.woken < most && len(in.queue) > 0; in.woken++ {
-		close(in.queue[0].admitted)
-		in.queue = in.queue[1:]
+	for ; in.woken < most; in.woken++ {
+		next, ok := in.queue.next()
+		if !ok {
+			return
+		}
+		close(next.admitted)
 		in.waiting.Add(-1)
 	}
 }

@@ -73,7 +73,7 @@ func newLateIntake(lapTime time.Duration) *intake {
 	in.processors = 1
 	in.yield = func(time.Duration) { time.Sleep(lapTime) }
 	for range readsPerLap + minPlaces {
-		in.admit(nil)
+		in.admit(busyLane, nil)
 	}
 	return in
 }
@@ -88,15 +88,15 @@ func TestInputWaitsOnlyBehindALongLap(t *testing.T) {
 				t.Errorf("%s was admitted after %s, want %s", what, got, want)
 			}
 		}
-		last := in.admit(nil)
+		last := in.admit(busyLane, nil)
 		check("input in a new lap", 0)
 		time.Sleep(maxLap)
-		in.admit(last)
+		in.admit(busyLane, last)
 		check("more input of that connection", maxLap)
-		in.admit(nil)
+		in.admit(busyLane, nil)
 		check("input of another one", lapTime)
 		time.Sleep(lapTime + maxLap)
-		in.admit(nil)
+		in.admit(busyLane, nil)
 		check("input after the last lap", 2*lapTime+maxLap)
 		if got, want := in.waitedMicros.Load(), (lapTime - maxLap).Microseconds(); got != want {
 			t.Errorf("the metric has %d µs, want %d", got, want)
@@ -127,13 +127,13 @@ func TestLongLapsTakeInputForTheirPlaces(t *testing.T) {
 				in.onOverload = func() { time.Sleep(maxLap) } // a woken reader waits in Go's queue until the lap is over
 				in.begin()
 				for range minPlaces {
-					in.admit(nil)
+					in.admit(busyLane, nil)
 				}
 				time.Sleep(maxLap)
 				var admitted atomic.Int64
 				for range clients {
 					go func() {
-						in.admit(nil)
+						in.admit(busyLane, nil)
 						admitted.Add(1)
 					}()
 				}
@@ -163,12 +163,12 @@ func TestLateInputGetsFreePlaces(t *testing.T) {
 		began := time.Now()
 		time.Sleep(maxLap)
 		for range minPlaces {
-			in.admit(nil)
+			in.admit(busyLane, nil)
 		}
 		if got := time.Since(began); got != maxLap {
 			t.Errorf("input for the free places was admitted after %s, want %s", got, maxLap)
 		}
-		in.admit(nil)
+		in.admit(busyLane, nil)
 		if got := time.Since(began); got != lapTime {
 			t.Errorf("further input was admitted after %s, want %s", got, lapTime)
 		}
@@ -190,14 +190,14 @@ func TestHandshakesGiveWayToWaitingInput(t *testing.T) {
 		}
 		l.intake.begin()
 		for range minPlaces {
-			l.intake.admit(nil)
+			l.intake.admit(busyLane, nil)
 		}
 		time.Sleep(maxLap)
 		l.handshakes.pause(0)
 		if got := time.Since(began); got != maxLap {
 			t.Errorf("without waiting input, the pause has ended after %s, want %s", got, maxLap)
 		}
-		go l.intake.admit(nil)
+		go l.intake.admit(busyLane, nil)
 		synctest.Wait()
 		l.handshakes.pause(0)
 		if got := time.Since(began); got != lapTime {
@@ -207,5 +207,56 @@ func TestHandshakesGiveWayToWaitingInput(t *testing.T) {
 		if overloads.Load() == 0 {
 			t.Error("the long wait was not reported")
 		}
+	})
+}
+
+// If this fails, hundreds of callers that never pause cost a slow node's other clients their locks and its probes.
+// Or those others keep the callers out.
+func TestLanesOfInputTakeTurns(t *testing.T) {
+	const lapTime, each = 2 * longWait, 100
+	synctest.Test(t, func(t *testing.T) {
+		in := newLateIntake(lapTime)
+		in.onOverload = func() { time.Sleep(maxLap) } // a woken reader waits in Go's queue until the lap is over
+		time.Sleep(maxLap)
+		var admitted [inputLanes]atomic.Int64
+		for lane := range inputLanes {
+			for range each {
+				go func() {
+					in.admit(lane, nil)
+					admitted[lane].Add(1)
+				}()
+			}
+			synctest.Wait()
+		}
+		time.Sleep(3*lapTime + lapTime/2)
+		for lane := range inputLanes {
+			if got := admitted[lane].Load(); got != minPlaces {
+				t.Errorf("lane %d has got %d places in three laps, want %d", lane, got, minPlaces)
+			}
+		}
+		time.Sleep(each * lapTime)
+	})
+}
+
+// If this fails, a renewal waits among the busy callers, or a caller gets ahead because the node has kept it waiting.
+func TestLaneFollowsFromActivity(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var a activity
+		check := func(what string, want inputLane) {
+			if got := a.laneOfRead(); got != want {
+				t.Errorf("%s is in lane %d, want %d", what, got, want)
+			}
+			a.note()
+		}
+		check("the hello", newLane)
+		for range firstReads - 1 {
+			check("the rest of the handshake", restedLane)
+		}
+		check("a read at once", busyLane)
+		time.Sleep(minRest)
+		check("a read after a rest", restedLane)
+		time.Sleep(minRest)
+		a.note()
+		check("a read at once after a late response", busyLane)
 	})
 }
