@@ -79,8 +79,9 @@ func useUntested(d *desk) {
 	d.start()
 	d.run("rm", "held.cache")
 	d.same("the release that is held back", d.fencekv(printRelease...), "1\n")
-	d.fencekv("rollout", "abort", "prod/")
-	d.same("the release after the abort", d.fencekv("get", "prod/release"), "1\n")
+	d.write("prod.yaml", "release: 1")
+	d.fencekv("apply", "prod.target.yaml", "--take-over")
+	d.same("the release after the revert", d.fencekv("get", "prod/release"), "1\n")
 }
 
 // writeStops leaves the rollout of a target whose canary and its successor have both stopped in good order.
