@@ -83,14 +83,18 @@ func (d *decision) afterUndoing() Step {
 }
 
 // HasOnlySickMachines reports whether nothing speaks against the stored keys, although consumers fail. Each of
-// those is only sick, another one of its service is healthy, and no change is blamed. s must list all consumers.
+// those is only sick, another one of its service passes its check, and no change is blamed. s must list all consumers.
 func HasOnlySickMachines(s *wire.RolloutStatus) bool {
+	if len(s.SickServices) > 0 { // unlike serviceOf, the node tells apart services that share a prefix
+		return false
+	}
 	if slices.ContainsFunc(s.Causes, func(c wire.Cause) bool { return c.Found }) {
 		return false
 	}
 	works := map[string]bool{}
 	for _, c := range s.Consumers {
-		if c.State == wire.ConsumerHealthy {
+		checksItself := c.HasCheck && !c.OnlyForks
+		if c.State == wire.ConsumerHealthy && checksItself {
 			works[serviceOf(c)] = true
 		}
 	}
