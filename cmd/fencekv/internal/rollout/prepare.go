@@ -11,6 +11,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
@@ -83,6 +84,9 @@ func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 	isSilent := !p.dry && p.app.Flags.Output == cli.AsJSON // a refusal must be all that stderr has
 	if !isSilent && !p.isRehearsal() {
 		p.narrator.warnOfUnseen(&s)
+		if p.check != "" {
+			follow.Check(p.check).WarnOfScriptFlaws(p.app, "--check")
+		}
 	}
 	if err := p.refuseForNow(p.checkConsumers(&s)); err != nil {
 		return err
