@@ -21,9 +21,10 @@ import (
 const Help = `With --rollout, apply keeps the lock until all consumers work with the change,
 see fencekv rollout status. If one refuses it, or after Ctrl-C, apply writes the
 old values back with the same token and exits with 9. It also exits with 9 after
-fencekv rollout abort. In two cases it exits with 9 and undoes nothing: if this
-run has changed no keys, and if earlier failures keep consumers from testing the
-change. With FENCEKV_COMPAT=0.5, it undoes such an untested change.
+fencekv rollout abort. It exits with 9 and undoes nothing if this run has
+changed no keys, if earlier failures keep consumers from testing the change, or
+if one gets sick after the change has cured its service. With
+FENCEKV_COMPAT=0.5, it undoes such an untested change.
 See docs/reference/rollouts.md for --stages and --repeat-trial.
 
 A stuck rollout that holds consumers back refuses a new change. With
