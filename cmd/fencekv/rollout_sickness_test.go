@@ -99,3 +99,37 @@ func TestCorrectionNamesShortcut(t *testing.T) {
 		})
 	})
 }
+
+// If this fails, a take-over makes cured instances fail without a word, or gives advice when it is too late.
+func TestTakeOverWarnsOfLostCure(t *testing.T) {
+	const next, advice = "{password: new, size: 2}", "To avoid that, first run: fencekv rollout accept"
+	for name, isLockFree := range map[string]bool{"right after the kill": false, "later": true} {
+		t.Run(name, func(t *testing.T) {
+			inShop(t, func(s *shop) {
+				s.setPassword("new")
+				first := s.merge("{password: new, size: 1}", "--take-over")
+				time.Sleep(25 * time.Second)
+				first.kill()
+				if isLockFree {
+					time.Sleep(20 * time.Second)
+					s.merge(next, "--take-over --dry-run").ends(0, advice)
+				}
+				j := s.merge(next, "--take-over")
+				j.ends(0, "(?s)aborted the stuck rollout.*had cured some consumers.*rolled out: 3 of 3")
+				j.says(0, advice)
+			})
+		})
+	}
+}
+
+// If this fails, a job that is run again too early hides that a later run will get through.
+func TestResumedRunSaysWhenToRetry(t *testing.T) {
+	inShop(t, func(s *shop) {
+		const change, advice = "{password: old, size: 2}", "When rollout status shows that the consumers work again, run the same apply"
+		s.setPassword("")
+		s.merge(change, "--take-over").ends(wire.ExitRollout, "can't be tested")
+		s.merge(change, "--take-over").ends(wire.ExitRollout, "(?s)nothing to write back.*"+advice)
+		s.setPassword("old")
+		s.merge(change, "--take-over").ends(0, "rolled out: 3 of 3")
+	})
+}

@@ -124,7 +124,7 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 	}
 	p.NoteOthers(cmd.Context(), a, f)
 	if f.HasNotes(a) {
-		r.WarnOfSickness(cmd.Context(), a, c, prefix)
+		r.WarnOfSickness(cmd.Context(), a, c, prefix, asks)
 	}
 	if asks {
 		if err := cli.Confirm(cmd.Context(), a, "", question); err != nil {

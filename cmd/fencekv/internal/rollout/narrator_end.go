@@ -68,6 +68,9 @@ func (n *narrator) explainLeave(ctx context.Context, t turn) {
 		advice = trees.AdviseFailedStages(n.prefix, record.Revision)
 	}
 	cli.Notef(n.app, "This run changed no keys, so it has nothing to write back.\n%s\n", advice)
+	if t.step.Failure == steering.Untested { // checks take seconds to notice the end of an outage
+		cli.Notef(n.app, "When rollout status shows that the consumers work again, run the same apply to continue.\n")
+	}
 }
 
 // adviseUnchanged returns the advice after a run that undoes nothing. It leaves a stuck rollout.

@@ -12,8 +12,8 @@ import (
 )
 
 // WarnOfSickness says before a change what the health of the services will mean for its rollout. It says nothing if
-// it can't find out.
-func (r *Flags) WarnOfSickness(ctx context.Context, a *cli.App, c *cli.Caller, prefix string) {
+// it can't find out. isReview says that the user can still act before the change is applied.
+func (r *Flags) WarnOfSickness(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, isReview bool) {
 	if !r.On {
 		return
 	}
@@ -28,7 +28,8 @@ func (r *Flags) WarnOfSickness(ctx context.Context, a *cli.App, c *cli.Caller, p
 	if len(s.SickServices) > 0 {
 		cli.Notef(a, "Unless the change cures such a service, the rollout may stop as untested, and stay stuck\n")
 	}
-	if r.takesOver && s.Cures && isStuckInStages(&s) {
+	abortsCure := r.takesOver && s.Cures && isStuckInStages(&s)
+	if isReview && abortsCure {
 		cli.Notef(a, "warning: the stuck rollout has cured some consumers. After its abort, they fail again until their new stage\n"+
 			"To avoid that, first run: %s\n", trees.EndCommand("accept", prefix, s.Rollout.Revision))
 	}

@@ -54,7 +54,7 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 		if err := plan.CheckCurrent(ctx, ""); err != nil { // a plan that the user has agreed to may be old
 			return err
 		}
-		return &abortDue{func(ctx context.Context) error { return ready.takeOver(ctx, ready.status.Rollout, plan, f) }}
+		return &abortDue{func(ctx context.Context) error { return ready.takeOver(ctx, ready.status, plan, f) }}
 	}
 	p := &pipeline{setup: ready.setup, backup: ready.backup, narrator: ready.narrator, recorder: &recorder{client: c, prefix: ready.prefix, token: token}}
 	record := ready.record

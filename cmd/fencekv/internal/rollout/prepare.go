@@ -46,7 +46,7 @@ func (r *Flags) Preview(ctx context.Context, a *cli.App, c *cli.Caller, plan *pl
 	if !r.On || len(plan.Changes) == 0 {
 		return nil
 	}
-	r.WarnOfSickness(ctx, a, c, plan.Have.Prefix)
+	r.WarnOfSickness(ctx, a, c, plan.Have.Prefix, true)
 	p := r.newPreparation(a, c, plan)
 	p.dry = true
 	return p.prepare(ctx, plan)

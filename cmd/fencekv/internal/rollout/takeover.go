@@ -114,7 +114,8 @@ func (s *setup) hasFailedForGood(ctx context.Context) (bool, error) {
 }
 
 // takeOver aborts a stuck rollout, and rolls out the tree that a plan promises. All checks of the plan have passed.
-func (s *setup) takeOver(ctx context.Context, stuck *wire.Rollout, plan *plans.Plan, f *plans.Flags) error {
+func (s *setup) takeOver(ctx context.Context, before *wire.RolloutStatus, plan *plans.Plan, f *plans.Flags) error {
+	stuck := before.Rollout
 	abortID := plan.AbortID(stuck.Token)
 	s.app.Host.OutliveReaders() // the change must follow the abort
 	if err := s.abort(ctx, stuck.Token, takenOverReason, abortID); err != nil {
@@ -122,6 +123,9 @@ func (s *setup) takeOver(ctx context.Context, stuck *wire.Rollout, plan *plans.P
 	}
 	if f.HasNotes(s.app) {
 		cli.Notef(s.app, "aborted the stuck rollout of revision %d. Its old values are back in the store\n", stuck.Revision)
+		if before.Cures {
+			cli.Notef(s.app, "warning: its change had cured some consumers, so they may fail with the old values\n")
+		}
 	}
 	var isRevert bool
 	err := s.app.WithToken(ctx, s.client, s.prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error {
