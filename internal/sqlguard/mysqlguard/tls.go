@@ -173,7 +173,8 @@ func (s *settings) certificateAdvice(err error) string {
 	_, otherCA := errors.AsType[x509.UnknownAuthorityError](err)
 	switch {
 	case otherName && s.askedTLSMode() == verifyCA:
-		return "Without ssl-ca, VERIFY_CA also checks the host name. Add ssl-ca=FILE with the server's CA to the URL, or use a name from its certificate"
+		// A driver's switch names no mode, so ssl-ca alone would raise it to VERIFY_IDENTITY.
+		return "Without ssl-ca, VERIFY_CA also checks the host name. Put ssl-mode=VERIFY_CA and ssl-ca=FILE with the server's CA into the URL, or use a name from its certificate"
 	case otherName:
 		return "Use a name from the server's certificate, or add ssl-mode=VERIFY_CA and ssl-ca=FILE with its own CA to the URL"
 	case otherCA:

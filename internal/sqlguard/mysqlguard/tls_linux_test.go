@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -42,6 +43,16 @@ func TestLoginNeedsVerifiedServer(t *testing.T) {
 		}
 		if !sends && !strings.Contains(fmt.Sprint(err), "ssl-ca=FILE") {
 			t.Errorf("%s: the error doesn't say what to set: %v", url, err)
+		}
+		if sends || strings.Contains(url, "ssl-ca=") {
+			continue
+		}
+		for _, option := range regexp.MustCompile(`ssl-\w+=\w+`).FindAllString(fmt.Sprint(err), -1) {
+			url += "&" + strings.Replace(option, "FILE", ca, 1)
+		}
+		_, err = Connect(t.Context(), strings.Replace(url, "PORT", fmt.Sprint(port), 1), env, nil)
+		if !sent.Load() {
+			t.Errorf("%s follows the advice, and sends no login: %v", url, err)
 		}
 	}
 }
