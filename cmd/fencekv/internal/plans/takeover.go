@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/fencekv/fencekv/client"
@@ -29,20 +30,17 @@ func (p *Plan) AbortID(token uint64) string {
 // abortID begins the request IDs of AbortID. By them, a later run knows that the abort has not outdated the plan.
 func (s *Saved) abortID() string { return "abort-" + s.id() }
 
-// CheckCurrent returns an *OutdatedError if the tree has changed since the plan read it, except by the request with
-// the given ID. That may be empty.
-func (p *Plan) CheckCurrent(ctx context.Context, exceptID string) error {
+// CheckCurrent returns an *OutdatedError unless the tree is known to be as the plan has read it.
+func (p *Plan) CheckCurrent(ctx context.Context) error { return p.checkCurrentExcept(ctx, "") }
+
+// checkCurrentExcept is like CheckCurrent, but allows the change of one request.
+func (p *Plan) checkCurrentExcept(ctx context.Context, requestID string) error {
 	since, err := trees.ReadChanges(ctx, p.client, p.Have.Prefix, 0, client.AfterRevision(p.Have.Revision))
 	if err != nil {
 		return err
 	}
-	others := since.Changes[:0]
-	for _, change := range since.Changes {
-		if exceptID == "" || change.RequestID != exceptID {
-			others = append(others, change)
-		}
-	}
-	if len(others) == 0 {
+	others := slices.DeleteFunc(since.Changes, func(c wire.TreeChange) bool { return c.RequestID == requestID })
+	if len(others) == 0 && since.Complete { // a restore leaves no change in the history
 		return nil
 	}
 	return trees.Outdated(p.Have.Prefix, others, "The plan was not applied. Check these changes, and make it again.")
@@ -87,7 +85,7 @@ func (p *Plan) AfterAbort(ctx context.Context, abortID string) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	return p.startingFrom(have), p.CheckCurrent(ctx, abortID)
+	return p.startingFrom(have), p.checkCurrentExcept(ctx, abortID)
 }
 
 // startingFrom returns the plan that leads from another tree to the one that p promises.

@@ -51,7 +51,7 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 		return err
 	}
 	if ready.way == abortFirst {
-		if err := plan.CheckCurrent(ctx, ""); err != nil { // a plan that the user has agreed to may be old
+		if err := plan.CheckCurrent(ctx); err != nil { // a plan that the user has agreed to may be old
 			return err
 		}
 		return &abortDue{func(ctx context.Context) error { return ready.takeOver(ctx, ready.status, plan, f) }}
