@@ -103,7 +103,7 @@ func (r *rollout) refuseFlawedCheck() error {
 	case r.worked == nil:
 		return fmt.Errorf("the command was not started, because --check can never succeed: %w\n%s", r.checkFlaw, advice)
 	default:
-		cli.Notef(r.app, "fencekv: warning: the command will keep its saved values, because --check can never succeed: %v\n%s.\n", r.checkFlaw, advice)
+		cli.Notef(r.app, "fencekv: warning: the command will go back to its saved values after each change, because --check can never succeed: %v\n%s.\n", r.checkFlaw, advice)
 	}
 	return nil
 }
