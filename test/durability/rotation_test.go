@@ -36,7 +36,7 @@ func TestPowerCutDuringRotation(t *testing.T) {
 			newFile  bool     // lies beside identity.json at that moment
 			replaced bool     // identity.json is, at least in the kernel's memory
 		}{
-			{"the new file is written", killAt("fchmod", before), true, false},
+			{"the new file is written", killAtChmod, true, false},
 			{"the new file is synced", killAt("/^rename", before, "-P", identity), true, false},
 			{"it has its name", killAt("/^rename", after, "-P", identity), false, true},
 			{"the node serves", nil, false, true},
@@ -84,11 +84,16 @@ func killAt(call, signal string, more ...string) []string {
 	return append([]string{"-e", "trace=" + call, "-e", "inject=" + call + ":signal=" + signal}, more...)
 }
 
+// killAtChmod ends a node between the write of a new file and its sync. A node skips a chmod that changes nothing,
+// so this one must keep the umask of startUntil, which gives the file a wrong mode.
+var killAtChmod = []string{"-e", "trace=fchmod,umask", "-e", "inject=umask:retval=0", "-e", "inject=fchmod:signal=" + before}
+
 // startUntil runs a node under strace until that has killed it.
 func startUntil(t *testing.T, n *harness.Node, options []string) {
 	t.Helper()
 	binary, args := n.Binary, n.Args
-	n.Binary, n.Args = "strace", slices.Concat([]string{"-f", "-qq", "-e", "signal=none"}, options, []string{binary}, args)
+	strace := []string{"-c", `umask 0277 && exec strace "$@"`, "sh", "-f", "-qq", "-e", "signal=none"} // see killAtChmod
+	n.Binary, n.Args = "sh", slices.Concat(strace, options, []string{binary}, args)
 	n.Start()
 	n.AwaitEnd()
 	n.Binary, n.Args = binary, args
