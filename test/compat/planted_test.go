@@ -144,7 +144,7 @@ var plantedBuilds = []struct {
 	{
 		"breaks what 0.3.0 broke", // each edit shows in a step of its own
 		[]edit{
-			{"cmd/fencekv/internal/treefile/earlier.go", `if w.dir == "" {`, "if true {"},
+			{"cmd/fencekv/internal/plans/changes_earlier.go", `if w.Dir == "" {`, "if true {"},
 			{"internal/text/textfile/decode.go", "err != nil || exact || !utf8.Valid(text)", "err != nil"},
 			{"cmd/fencekv/internal/templates/null.go", `case w.read != "":`, "case false:"},
 			{"cmd/fencekv/internal/templates/keys.go", `"keyJSON"`, `"keyAsJSON"`},

@@ -14,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/treecheck"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -64,7 +65,7 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *plans.F
 	if err == nil && want.Mistakes != nil {
 		err = want.Mistakes
 	}
-	warnings := want.WarnOfEncrypted(a, []string{path, prefix}, &f.Flags)
+	warnings := treecheck.WarnOfEncrypted(want, a, []string{path, prefix}, &f.Flags)
 	if err != nil {
 		cli.NoteCauses(a, warnings)
 		return err
@@ -147,7 +148,7 @@ func (r *importRun) count(changes []tree.Change, results []client.Result) (stop 
 }
 
 func (r *importRun) report() (err error) {
-	cli.NoteLines(r.app, treefile.ExplainNotes(r.app.ScreenOf(r.app.Stderr), r.plan.Want.Notes))
+	cli.NoteLines(r.app, treecheck.ExplainNotes(r.app.ScreenOf(r.app.Stderr), r.plan.Want.Notes))
 	r.plan.NoteOverwritten(r.app)
 	if r.app.Flags.Output == cli.AsJSON {
 		err = r.app.ShowAs(r, nil)

@@ -13,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/treecheck"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -63,7 +64,7 @@ func (s source) review(ctx context.Context, a *cli.App, c *cli.Caller, f *plans.
 	if err == nil {
 		want, err = want.Merge(ctx, a, s.prefix, &f.Flags)
 	}
-	warnings := want.WarnOfEncrypted(a, s.args(), &f.Flags)
+	warnings := treecheck.WarnOfEncrypted(want, a, s.args(), &f.Flags)
 	want.Notes = append(want.Notes, warnings...)
 	defer func() {
 		if err != nil { // there is no plan that could show them

@@ -12,6 +12,7 @@ import (
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/treecheck"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/text/document"
@@ -76,8 +77,8 @@ func (p *Plan) noteChosenKinds(chosen map[string]string) {
 	for _, c := range p.Changes {
 		delete(chosen, p.Have.Prefix+c.Key)
 	}
-	warnings := slices.Concat(p.Want.WarnOfOlderKeys(p.Have, chosen), p.Want.WarnOfUnclear(p.Have.Prefix, p.Changes),
-		p.source.WarnOfGuesses(p.Have, p.Changes, p.Want.Kinds))
+	warnings := slices.Concat(treecheck.WarnOfOlderKeys(p.Want, p.Have, chosen), treecheck.WarnOfUnclear(p.Want, p.Have.Prefix, p.Changes),
+		treecheck.WarnOfGuesses(p.source, p.Have, p.Changes, p.Want.Kinds))
 	p.Want.Notes = slices.Concat(p.Want.Notes, warnings)
 	p.source.Notes = slices.Concat(p.source.Notes, warnings) // for Refresh
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/treecheck"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 )
@@ -90,14 +91,14 @@ func New(ctx context.Context, c *client.Client, w treefile.Tree, prefix string, 
 	}
 	p, err := cli.Interruptible(ctx, func() (*Plan, error) {
 		p := &Plan{Have: have, Want: w, client: c, source: w}
-		p.Changes, p.Want.Kinds, p.Want.Notes = w.Compare(have, prune)
-		p.fileWarnings = w.WarnOfFiles(have, p.Changes, prune)
+		p.Changes, p.Want.Kinds, p.Want.Notes = findChanges(w, have, prune)
+		p.fileWarnings = treecheck.WarnOfFiles(w, have, p.Changes, prune)
 		if prune {
-			if err := w.CheckPrune(have, p.Changes); err != nil {
+			if err := treecheck.CheckPrune(w, have, p.Changes); err != nil {
 				return p, err
 			}
 		}
-		return p, w.CheckSpelling(have, p.Changes)
+		return p, treecheck.CheckSpelling(w, have, p.Changes)
 	})
 	if err != nil {
 		return nil, err

@@ -11,7 +11,7 @@ import (
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/treecheck"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
@@ -82,7 +82,7 @@ func (p *Plan) show(a *cli.App, m mask, f *Flags) error {
 	if len(p.Changes) > 0 && p.done.changes > 0 {
 		cli.Notef(a, "%s, and this is the rest\n", p.Applied())
 	}
-	cli.NoteLines(a, treefile.ExplainNotes(a.ScreenOf(a.Stderr), p.Want.Notes)) // last, so that a long plan doesn't hide them
+	cli.NoteLines(a, treecheck.ExplainNotes(a.ScreenOf(a.Stderr), p.Want.Notes)) // last, so that a long plan doesn't hide them
 	p.NoteFiles(a, f)
 	p.NoteOverwritten(a)
 	if !f.Prune && f.HasNotes(a) {
@@ -94,7 +94,7 @@ func (p *Plan) show(a *cli.App, m mask, f *Flags) error {
 // NoteFiles warns of the files that may be broken or misplaced. It may hold the warnings until NoteHeld.
 func (p *Plan) NoteFiles(a *cli.App, f *Flags) {
 	notes := f.notes(a)
-	cli.NoteLines(notes, treefile.ExplainNotes(notes.ScreenOf(notes.Stderr), p.fileWarnings))
+	cli.NoteLines(notes, treecheck.ExplainNotes(notes.ScreenOf(notes.Stderr), p.fileWarnings))
 }
 
 // HasNotes reports whether stderr may have notes. With -o json, only a review has them. Other runs may end with
@@ -107,7 +107,7 @@ func (p *Plan) noteUnpruned(a *cli.App, f *Flags) {
 	if f.Target != "" {
 		remedy = "set prune: true"
 	}
-	if keys := p.source.Unpruned(p.Have, p.Changes); len(keys) > 0 {
+	if keys := findUnpruned(p.source, p.Have, p.Changes); len(keys) > 0 {
 		cli.Notef(a, "note: the store has %s that the source lacks, such as %s. If all such keys are obsolete, %s\n",
 			term.CountOf(len(keys), "key"), textfile.Quote(p.Have.Prefix+keys[0]), remedy)
 	}

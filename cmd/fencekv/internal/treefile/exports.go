@@ -63,7 +63,7 @@ func detectExport(text []byte, maxEntries int) tree.Format {
 // under prefix. Leading slashes don't count.
 func importTree(path string, format tree.Format, text []byte, prefix string, f *Flags) (Tree, error) {
 	from := f.from
-	t := Tree{Tree: tree.Tree{}, untyped: true, imported: true, leftOut: map[string]bool{}}
+	t := Tree{Tree: tree.Tree{}, Untyped: true, Imported: true, LeftOut: map[string]bool{}}
 	if from != "" && !strings.HasSuffix(from, "/") {
 		return t, fmt.Errorf("%s %q must end in a slash", f.wording().Name("from"), from)
 	}
@@ -79,11 +79,11 @@ func importTree(path string, format tree.Format, text []byte, prefix string, f *
 		switch {
 		case !inside && from == "":
 			return t, fmt.Errorf("%s has the key %q, which is not under %s\nName the prefix to import with %s, or all keys with %s. Nothing was changed",
-				path, e.key, prefix, f.wording().set("from", "OLD/"), f.wording().set("from", "/"))
+				path, e.key, prefix, f.wording().Set("from", "OLD/"), f.wording().Set("from", "/"))
 		case !inside:
 			outside++
 		case e.leftOut != "":
-			t.leftOut[key] = true
+			t.LeftOut[key] = true
 			t.Notes = append(t.Notes, fmt.Sprintf("left out %q: %s", e.key, e.leftOut))
 		case names[key] != "":
 			t.Mistakes.add(v, 0, "%q and %q would both become %q", names[key], e.key, prefix+key)

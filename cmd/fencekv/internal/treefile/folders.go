@@ -1,7 +1,6 @@
 package treefile
 
 import (
-	"fmt"
 	"io/fs"
 	"os"
 	"path"
@@ -11,14 +10,15 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
-// parsedFile is a file of a directory whose name says its format.
-type parsedFile struct {
-	path    string   // as the positions of its values have it
-	section string   // where its keys go with files: sections. It is empty for a name such as .env
-	keys    []string // those that it has given
+// ParsedFile is a file of a directory whose name says its format.
+type ParsedFile struct {
+	Path    string   // as the positions of its values have it
+	Section string   // where its keys go with files: sections. It is empty for a name such as .env
+	Keys    []string // those that it has given
 }
 
 // These match the names that tree.Reader skips, and the hidden files that it parses nevertheless.
@@ -29,14 +29,14 @@ var (
 
 // listParsed returns the files of a directory that tree.Reader parses for sections. values are what it has read.
 // They alone would not show the files without keys.
-func listParsed(dir string, values tree.Tree) (files []parsedFile, err error) {
+func listParsed(dir string, values tree.Tree) (files []ParsedFile, err error) {
 	top, err := filepath.EvalSymlinks(dir)
 	if err != nil {
 		return nil, err
 	}
 	keys := map[string][]string{}
 	for key, v := range values {
-		file, _ := splitPosition(v.Position)
+		file, _ := SplitPosition(v.Position)
 		keys[file] = append(keys[file], key)
 	}
 	err = filepath.WalkDir(top, func(file string, entry fs.DirEntry, err error) error {
@@ -45,13 +45,13 @@ func listParsed(dir string, values tree.Tree) (files []parsedFile, err error) {
 			return err
 		case entry.IsDir() && skippedName.MatchString(entry.Name()):
 			return filepath.SkipDir
-		case entry.IsDir() || !isParsed(entry.Name()) || !isRegular(file):
+		case entry.IsDir() || !IsParsed(entry.Name()) || !isRegular(file):
 			return nil
 		}
 		relative, err := filepath.Rel(top, file)
-		found := parsedFile{path: file, keys: keys[file]}
-		if folder, name := path.Split(filepath.ToSlash(relative)); sectionOf(name) != "" {
-			found.section = folder + sectionOf(name) + "/"
+		found := ParsedFile{Path: file, Keys: keys[file]}
+		if folder, name := path.Split(filepath.ToSlash(relative)); SectionOf(name) != "" {
+			found.Section = folder + SectionOf(name) + "/"
 		}
 		files = append(files, found)
 		return err
@@ -59,7 +59,8 @@ func listParsed(dir string, values tree.Tree) (files []parsedFile, err error) {
 	return files, err
 }
 
-func isParsed(name string) bool {
+// IsParsed reports whether a file of this name is parsed in a directory of sections.
+func IsParsed(name string) bool {
 	if _, err := tree.FormatOf(name); err != nil || !strings.Contains(name, ".") {
 		return false
 	}
@@ -76,18 +77,18 @@ func (t *Tree) inspectParsed(dir string, how tree.Files) error {
 		return err
 	}
 	for _, file := range files {
-		if how == tree.Sections && file.section != "" {
-			t.sections = append(t.sections, file)
+		if how == tree.Sections && file.Section != "" {
+			t.Sections = append(t.Sections, file)
 		}
-		if file.keys != nil {
+		if file.Keys != nil {
 			continue
 		}
-		data, err := textfile.ReadBytes(file.path, textfile.MaxData)
+		data, err := textfile.ReadBytes(file.Path, textfile.MaxData)
 		if err != nil {
 			return err
 		}
 		if isBlank(data) {
-			t.blank = append(t.blank, file.path)
+			t.Blank = append(t.Blank, file.Path)
 		}
 	}
 	return nil
@@ -102,52 +103,14 @@ func IsDir(path string) bool {
 // parsesFiles reports whether the files of a directory are parsed.
 func (f *Flags) parsesFiles() bool { return f.files == "sections" || f.files == "merged" }
 
-// warnOfFolder returns a warning if version 2 would make other keys or values of an override. f has the flags
-// of the source w.
-func (w Tree) warnOfFolder(override Tree, f *Flags) []string {
-	if f.isStrict() || override.dir == "" {
-		return nil
+// EarlierValue returns what 0.2 would store in a key now, and whether it would store anything.
+func (w Tree) EarlierValue(key string) (value []byte, found bool) {
+	if info, err := os.Stat(w.FileOf(key)); err != nil || !info.Mode().IsRegular() || slices.ContainsFunc(strings.Split(key, "/"), compat.SkipsName) {
+		return nil, false
 	}
-	const advice = "A target of version 2 reads an override folder like its source"
-	if w.dir == "" { // the source's files are no texts
-		for _, key := range override.Keys() {
-			if _, overrides := w.Tree[key]; !overrides && isParsed(path.Base(key)) {
-				return []string{fmt.Sprintf("%s: warning: is stored as one text, so its settings override nothing. %s", override.fileOf(key), advice)}
-			}
-		}
+	data, err := textfile.ReadBytes(w.FileOf(key), textfile.MaxSettings)
+	if !w.Exact {
+		data = compat.FileValue(data)
 	}
-	if f.keepNewline && len(override.Tree) > 0 {
-		return []string{fmt.Sprintf("%s: warning: %s does not apply to this folder. %s", override.name, w.Wording.Name("keep-newline"), advice)}
-	}
-	return nil
-}
-
-// warnOfRootedFile returns a warning if an override file seems meant for a section of the layers below it. Its keys
-// go directly under the prefix, so they would not reach the programs that read the section.
-func warnOfRootedFile(override Tree, below []Tree) []string {
-	if override.format == "" || len(override.Tree) == 0 || !isParsed(filepath.Base(override.name)) {
-		return nil
-	}
-	name := sectionOf(filepath.Base(override.name))
-	var namesakes []parsedFile
-	for _, layer := range below {
-		for key := range override.Tree {
-			if _, overrides := layer.Tree[key]; overrides {
-				return nil
-			}
-		}
-		for _, file := range layer.sections {
-			if path.Base(file.section) == name {
-				namesakes = append(namesakes, file)
-			}
-		}
-	}
-	// A file that only adds keys to the section has understood where they go.
-	isAddedTo := func(file parsedFile) bool { return coversAny(file.section, override.Tree) }
-	if namesakes == nil || slices.ContainsFunc(namesakes, isAddedTo) {
-		return nil
-	}
-	return []string{fmt.Sprintf("%s: warning: overrides nothing, because its keys go directly under the prefix, and those of %s under %s. "+
-		"Put its keys into that section, or give its folder as the override in a target of version 2",
-		override.name, textfile.Quote(namesakes[0].path), textfile.Quote(namesakes[0].section))}
+	return data, err == nil
 }

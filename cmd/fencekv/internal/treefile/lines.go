@@ -12,8 +12,8 @@ import (
 	"github.com/fencekv/fencekv/internal/text/yamlfile"
 )
 
-// splitPosition splits file:line. The line is 0 for a value that is a whole file.
-func splitPosition(position string) (file string, line int) {
+// SplitPosition splits file:line. The line is 0 for a value that is a whole file.
+func SplitPosition(position string) (file string, line int) {
 	colon := strings.LastIndexByte(position, ':')
 	if n, err := strconv.ParseUint(position[colon+1:], 10, 31); colon > 0 && err == nil {
 		return position[:colon], int(n)
@@ -30,7 +30,7 @@ func (l partLines) find(v tree.Value, pointer string) int {
 	if pointer == "" {
 		return 0
 	}
-	file, nameLine := splitPosition(v.Position)
+	file, nameLine := SplitPosition(v.Position)
 	if l[file] == nil {
 		l[file] = readLists(file)
 	}

@@ -38,18 +38,18 @@ func loadDir(a *cli.App, path string, f *Flags) (t Tree, err error) {
 	case !known:
 		return t, fmt.Errorf("--files %q must be values, sections or merged", f.files)
 	case f.keepNewline && files != tree.Values:
-		return t, fmt.Errorf("%s does not go with %s", f.wording().Name("keep-newline"), f.wording().set("files", f.files))
+		return t, fmt.Errorf("%s does not go with %s", f.wording().Name("keep-newline"), f.wording().Set("files", f.files))
 	case f.expand && files == tree.Values:
 		return t, fmt.Errorf("%s needs %s or %s, because other files are not parsed%s",
-			f.wording().Name("expand"), f.wording().set("files", "sections"), f.wording().set("files", "merged"), f.adviseOnOverrides())
+			f.wording().Name("expand"), f.wording().Set("files", "sections"), f.wording().Set("files", "merged"), f.adviseOnOverrides())
 	case f.keepNewline:
 		files = tree.ExactValues
 	}
 	progress, hide := showReading(a, path, "files")
 	defer hide()
-	t.untyped, t.exact = true, f.keepNewline
+	t.Untyped = true
 	if files == tree.Values || files == tree.ExactValues {
-		t.dir = path
+		t.Dir = path
 	}
 	t.Tree, t.Kinds, err = tree.Reader{Files: files, Expand: f.expand, Progress: progress}.LoadKinds(path)
 	if err := findPlan(t.Tree); err != nil {
@@ -60,7 +60,7 @@ func loadDir(a *cli.App, path string, f *Flags) (t Tree, err error) {
 			return Tree{}, err
 		}
 	}
-	t.encrypted = findEncrypted(path, files, t.Tree, mistakesIn(err))
+	t.Encrypted = findEncrypted(path, files, t.Tree, mistakesIn(err))
 	if f.files != "" {
 		t.findOtherMeanings(f, readAgain)
 		t.markQuoted(readAgain)
@@ -75,7 +75,8 @@ func readAgain(file string) (tree.Format, []byte) {
 	return format, text
 }
 
-func hasTypes(f tree.Format) bool { return f == tree.YAML || f == tree.JSON || f == tree.TOML }
+// HasTypes reports whether a format tells numbers and booleans from strings.
+func HasTypes(f tree.Format) bool { return f == tree.YAML || f == tree.JSON || f == tree.TOML }
 
 // loadFile reads a file of configuration or an export. It reads only once, so path can be a pipe.
 func loadFile(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
@@ -87,7 +88,7 @@ func loadFile(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 		return t, fmt.Errorf("%s is a saved plan, not configuration\nGive it to diff or apply without a prefix. Nothing was changed", name)
 	}
 	if file, isEncrypted := sops.Detect(path, text); isEncrypted {
-		t.encrypted = []encryptedFile{{File: file, given: tree.Format(f.format)}}
+		t.Encrypted = []EncryptedFile{{File: file, Given: tree.Format(f.format)}}
 	}
 	progress, hide := showReading(a, name, "lines")
 	defer hide()
@@ -108,7 +109,7 @@ func loadFile(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 		return t, errors.New("--expand is only for .env files" + f.adviseOnOverrides())
 	case format == formatConsul || format == formatEtcd:
 		imported, err := importTree(name, format, text, prefix, f)
-		imported.encrypted = t.encrypted
+		imported.Encrypted = t.Encrypted
 		return imported, err
 	case f.document > 0 && format == tree.Properties:
 		if text, err = onlyDocument(name, format, text, f.document); err != nil {
@@ -117,9 +118,9 @@ func loadFile(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 	case f.document <= 1 && format == tree.YAML && bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) && json.Valid(text):
 		format = tree.JSON // the parser of YAML refuses some of it, such as "\ud83d\ude00"
 	}
-	t.format, t.untyped = format, !hasTypes(format)
+	t.Format, t.Untyped = format, !HasTypes(format)
 	if path != "-" && isBlank(text) { // standard input has its own rules
-		t.blank = []string{name}
+		t.Blank = []string{name}
 	}
 	reader := tree.Reader{Document: f.document, Expand: f.expand, Large: f.InParts, MaxEntries: f.MaxEntries(), Progress: progress}
 	if t.Tree, t.Kinds, err = reader.ParseKinds(name, format, text); errors.Is(err, tree.ErrFormat) {

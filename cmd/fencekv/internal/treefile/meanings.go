@@ -3,7 +3,6 @@ package treefile
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -13,13 +12,15 @@ import (
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
-// otherMeaning is a place in a file that means something else to the program that it was written for.
-type otherMeaning struct {
-	file        string
-	first, last int // its lines
-	line        int // the one to name
-	text        string
-	isProfile   bool
+// OtherMeaning is a place in a file that means something else to the program that it was written for.
+type OtherMeaning struct {
+	File        string
+	First, Last int // its lines
+	Line        int // the one to name
+
+	// It has one of these.
+	Key     string // whose value has a variable
+	Profile int    // the number of a document that is only for a Spring profile
 }
 
 // profileKey matches the keys with which Spring makes a document depend on a profile or a platform.
@@ -32,7 +33,7 @@ var (
 	literalStatement = regexp.MustCompile(`^[^=]*=[ \t]*(?s:'|"(?:[^"\\$]|\\.|\$+(?:[^{A-Za-z_"\\$]|\\.))*\$*")`)
 )
 
-// findOtherMeanings sets t.meanings. It calls read only for the files that may have some.
+// findOtherMeanings sets t.Meanings. It calls read only for the files that may have some.
 func (t *Tree) findOtherMeanings(f *Flags, read func(file string) (tree.Format, []byte)) {
 	type suspects struct {
 		profiles  []int          // lines
@@ -44,7 +45,7 @@ func (t *Tree) findOtherMeanings(f *Flags, read func(file string) (tree.Format, 
 		if !isProfile && (f.expand || !variable.Match(v.Data)) {
 			continue
 		}
-		file, line := splitPosition(v.Position)
+		file, line := SplitPosition(v.Position)
 		if line == 0 {
 			continue
 		}
@@ -59,27 +60,25 @@ func (t *Tree) findOtherMeanings(f *Flags, read func(file string) (tree.Format, 
 	}
 	for _, file := range slices.Sorted(maps.Keys(files)) {
 		if format, text := read(file); format == tree.Env {
-			t.findVariables(file, text, files[file].variables, f.expandFlag())
+			t.findVariables(file, text, files[file].variables)
 		} else if lines := files[file].profiles; lines != nil {
-			t.findProfiles(file, format, text, lines, f.wording())
+			t.findProfiles(file, format, text, lines)
 		}
 	}
 }
 
-// findVariables adds those of the keys whose variables are neither in single quotes nor escaped. It does
-// not name them, because $word may be the end of a password.
-func (t *Tree) findVariables(file string, text []byte, keys map[int]string, flag string) {
+// findVariables adds those of the keys whose variables are neither in single quotes nor escaped.
+func (t *Tree) findVariables(file string, text []byte, keys map[int]string) {
 	for line := 1; len(text) > 0; line++ {
 		if key, found := keys[line]; found && !literalStatement.Match(text) {
-			t.meanings = append(t.meanings, otherMeaning{file: file, first: line, last: line, line: line, text: textfile.Quote(key) +
-				" has a variable such as ${NAME}, which reaches programs as text. To replace it by the value of an earlier line, add " + flag + ". If you mean the text, put it in single quotes"})
+			t.Meanings = append(t.Meanings, OtherMeaning{File: file, First: line, Last: line, Line: line, Key: key})
 		}
 		_, text, _ = bytes.Cut(text, []byte("\n"))
 	}
 }
 
 // findProfiles adds the documents that have one of these lines, unless the file has no other.
-func (t *Tree) findProfiles(file string, format tree.Format, text []byte, lines []int, wording Wording) {
+func (t *Tree) findProfiles(file string, format tree.Format, text []byte, lines []int) {
 	numbers, count := documentsOfLines(format, text)
 	slices.Sort(lines)
 	for _, line := range lines {
@@ -87,39 +86,15 @@ func (t *Tree) findProfiles(file string, format tree.Format, text []byte, lines 
 			continue
 		}
 		document := numbers[line-1]
-		m := otherMeaning{file: file, first: slices.Index(numbers, document) + 1, last: len(numbers), line: line, isProfile: true}
+		m := OtherMeaning{File: file, First: slices.Index(numbers, document) + 1, Last: len(numbers), Line: line, Profile: document}
 		if next := slices.Index(numbers, document+1); next >= 0 {
-			m.last = next
+			m.Last = next
 		}
-		if n := len(t.meanings); n > 0 && t.meanings[n-1].file == file && t.meanings[n-1].first == m.first {
+		if n := len(t.Meanings); n > 0 && t.Meanings[n-1].File == file && t.Meanings[n-1].First == m.First {
 			continue
 		}
-		m.text = fmt.Sprintf("document %d is only for a Spring profile, but all documents make one tree, so everybody gets its settings. "+
-			"Use %s to give each document of the file its own prefix", document, wording.Name("document"))
-		t.meanings = append(t.meanings, m)
+		t.Meanings = append(t.Meanings, m)
 	}
-}
-
-// warnOfMeanings returns a warning for each such place that a change comes from.
-func (t Tree) warnOfMeanings(changes []tree.Change) (warnings []string) {
-	if len(t.meanings) == 0 {
-		return nil
-	}
-	changed := map[string][]int{}
-	for _, c := range changes {
-		file, line := splitPosition(c.Want.Position)
-		changed[file] = append(changed[file], line)
-	}
-	for _, lines := range changed {
-		slices.Sort(lines)
-	}
-	for _, m := range t.meanings {
-		lines := changed[m.file]
-		if i, _ := slices.BinarySearch(lines, m.first); i < len(lines) && lines[i] <= m.last {
-			warnings = append(warnings, fmt.Sprintf("%s:%d: warning: %s", m.file, m.line, m.text))
-		}
-	}
-	return firstWarnings(warnings)
 }
 
 // explainProfiles adds advice to the first mistake in or after a profile that repeats a key. Profiles
@@ -127,8 +102,8 @@ func (t Tree) warnOfMeanings(changes []tree.Change) (warnings []string) {
 func (t Tree) explainProfiles(err error) {
 	details, _ := errors.AsType[textfile.Errors](err)
 	for i, mistake := range mistakesIn(err) {
-		inProfile := func(m otherMeaning) bool { return m.isProfile && m.file == mistake.File && m.first <= mistake.Line }
-		if i < len(details) && details[i].SecondValue && slices.ContainsFunc(t.meanings, inProfile) {
+		inProfile := func(m OtherMeaning) bool { return m.Profile > 0 && m.File == mistake.File && m.First <= mistake.Line }
+		if i < len(details) && details[i].SecondValue && slices.ContainsFunc(t.Meanings, inProfile) {
 			mistake.Text += ". The file has Spring profiles, so use " + t.Wording.Name("document") + " to give each document its own prefix"
 			return
 		}

@@ -41,7 +41,7 @@ func mistakesIn(err error) (m Mistakes) {
 
 // add adds a mistake in a value. PartLine is the line of the wrong part, or 0 for the whole value.
 func (m *Mistakes) add(v tree.Value, partLine int, format string, args ...any) {
-	file, line := splitPosition(v.Position)
+	file, line := SplitPosition(v.Position)
 	*m = append(*m, &tree.Error{File: file, Line: cmp.Or(partLine, line, 1), Text: fmt.Sprintf(format, args...)})
 }
 
@@ -104,7 +104,7 @@ func (l *Locator) findNear(key string) (near tree.Value, isOwn bool) {
 }
 
 func comesBefore(a, b tree.Value) bool {
-	fileA, lineA := splitPosition(a.Position)
-	fileB, lineB := splitPosition(b.Position)
+	fileA, lineA := SplitPosition(a.Position)
+	fileB, lineB := SplitPosition(b.Position)
 	return cmp.Or(cmp.Compare(fileA, fileB), cmp.Compare(lineA, lineB)) < 0
 }

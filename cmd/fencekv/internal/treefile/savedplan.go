@@ -21,7 +21,7 @@ func IsPlan(text []byte) bool {
 func findPlan(t tree.Tree) error {
 	for key, v := range t {
 		if IsPlan(v.Data) || key == PlanMark || strings.HasSuffix(key, "/"+PlanMark) {
-			file, _ := splitPosition(v.Position)
+			file, _ := SplitPosition(v.Position)
 			return fmt.Errorf("%s is a saved plan, not configuration\nMove it out of the directory. Nothing was changed", file)
 		}
 	}

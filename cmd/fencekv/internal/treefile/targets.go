@@ -21,10 +21,13 @@ func IsTarget(data []byte) bool {
 	return targetMark.Match(text)
 }
 
+// isStrict reports whether the rules of version 2 apply.
+func (f *Flags) isStrict() bool { return f.TargetVersion >= 2 }
+
 // checkTargetInput refuses an empty standard input. The command line doesn't show that a target needs input, and
 // without it the defaults of the other files would replace the passwords.
 func (t *Tree) checkTargetInput(f *Flags) error {
-	if f.Target == "" || t.name != textfile.Stdin || len(t.Tree)+len(t.Mistakes) > 0 {
+	if f.Target == "" || t.Name != textfile.Stdin || len(t.Tree)+len(t.Mistakes) > 0 {
 		return nil
 	}
 	return fmt.Errorf("standard input has no keys, but %s takes values from it\nPass them in, or check the program that should. Nothing was changed", textfile.Quote(f.Target))
@@ -35,7 +38,7 @@ func (t *Tree) checkTargets(f *Flags) error {
 	var files []string
 	for key, v := range t.Tree {
 		if path.Base(key) == TargetMark || f.Target != "" && IsTarget(v.Data) {
-			file, _ := splitPosition(v.Position)
+			file, _ := SplitPosition(v.Position)
 			files = append(files, file)
 		}
 	}

@@ -1,14 +1,13 @@
 // Package treefile loads the keys that a user wants from files, directories and the exports of other
-// stores, and says where in them a mistake is.
+// stores, and says where in them a mistake is. It knows nothing of the keys that they will replace. Package treetypes
+// chooses their types, and package treecheck words the warnings.
 package treefile
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 
@@ -16,7 +15,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -27,37 +25,46 @@ type Tree struct {
 	RecordKinds bool // each kind that the store lacks is a change
 	Wording     Wording
 
-	format   tree.Format // empty for a directory or an export
-	name     string      // of its file or directory
-	untyped  bool        // it comes from a format without content types
+	Name     string      // of its file or directory
+	Format   tree.Format // empty for a directory or an export
+	Untyped  bool        // it comes from a format without content types
+	Origin   string      // the prefix that the keys were read from; empty for files
 	Mistakes Mistakes    // the keys that they concern are not in Tree
 
-	meanings  []otherMeaning
-	encrypted []encryptedFile
-
 	// These are for the result of Load.
-	isLoaded bool
-	strict   bool         // the rules of version 2 apply
-	blank    []string     // the parsed files with only white space
-	sections []parsedFile // the files of a directory that are sections
-	warnings []string     // see WarnOfFiles
-
-	Origin string // the prefix that the keys were read from; empty for files
+	Strict     bool // the rules of version 2 apply
+	IsOverride bool
+	Blank      []string     // the parsed files with only white space
+	Sections   []ParsedFile // the files of a directory that are sections
+	Meanings   []OtherMeaning
+	Encrypted  []EncryptedFile
 
 	// These are for the result of Merge.
-	layers  []Tree
-	owner   map[string]int // the layer of each key
-	exclude trees.Patterns
+	Layers  []Tree
+	Owner   map[string]int // the layer of each key
+	Exclude trees.Patterns
 
 	// These are for a directory in which each file is a value.
-	dir   string
-	exact bool // byte for byte
+	Dir   string
+	Exact bool // --keep-newline was given
 
 	// These are for exports of Consul and etcd.
-	imported bool
-	leftOut  map[string]bool // keys of the export that are neither written nor pruned
+	Imported bool
+	LeftOut  map[string]bool // keys of the export that are neither written nor pruned
 	Notes    []string        // tell the user what was left out
 }
+
+// FormatOf returns the format that v was parsed from, or "" if it is a whole file or comes from another store.
+func (w Tree) FormatOf(v tree.Value) tree.Format {
+	if file, line := SplitPosition(v.Position); w.Format == "" && w.Dir == "" && !w.Imported && line > 0 {
+		format, _ := tree.FormatOf(file)
+		return format
+	}
+	return w.Format
+}
+
+// FileOf returns the file in w.Dir that a key comes from.
+func (w Tree) FileOf(key string) string { return filepath.Join(w.Dir, filepath.FromSlash(key)) }
 
 // Flags say how to read files.
 type Flags struct {
@@ -115,18 +122,18 @@ func load(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 	}
 	t, err = loadPath(a, path, prefix, f)
 	t.RecordKinds, t.Wording = f.recordKinds, f.wording()
-	t.isLoaded, t.strict = true, f.isStrict()
-	if t.name = path; path == "-" {
-		t.name = textfile.Stdin
+	t.Strict, t.IsOverride, t.Exact = f.isStrict(), f.isOverride, f.keepNewline
+	if t.Name = path; path == "-" {
+		t.Name = textfile.Stdin
 	}
-	if !f.InParts && isTooBig(t.name, err) {
+	if !f.InParts && isTooBig(t.Name, err) {
 		return t, fmt.Errorf("%w\nSplit it, or use apply --in-parts. Nothing was changed", err)
 	}
 	if t.Mistakes = append(t.Mistakes, mistakesIn(err)...); err != nil && t.Mistakes == nil {
 		return t, err
 	}
 	t.explainProfiles(err)
-	if !t.imported && f.from != "" {
+	if !t.Imported && f.from != "" {
 		return t, errors.New(t.Wording.Name("from") + " needs an export of Consul or etcd\nCheck the file, or leave the setting out. Nothing was changed")
 	}
 	t.checkKeys(prefix)
@@ -153,58 +160,4 @@ func (t *Tree) checkKeys(prefix string) {
 			delete(t.Tree, key)
 		}
 	}
-}
-
-// compare is Compare for one layer.
-func (w Tree) compare(have *trees.Tree, prune bool) (_ []tree.Change, _ tree.Kinds, notes []string) {
-	want := w.withContentTypes(have.Values)
-	var kinds tree.Kinds
-	var updates []tree.Change
-	var ofKinds []string
-	if w.Origin != "" {
-		kinds, updates = w.copyKinds(have, want)
-	} else {
-		want, kinds, ofKinds = w.keepTypes(have, want)
-		updates = w.compareKinds(have, want, kinds)
-	}
-	changes, ofLeased := w.keepLeased(have, tree.Compare(have.Values, want, prune))
-	if !prune {
-		changes = append(changes, w.filledPlaces(have, changes)...)
-	}
-	changes = slices.DeleteFunc(changes, func(c tree.Change) bool { return c.Kind == tree.Delete && w.leftOut[c.Key] })
-	changes, warnings := w.keepEarlier(have, changes)
-	changes = append(changes, updates...)
-	trees.SortChanges(changes)
-	notes = slices.Concat(w.Notes, warnings, ofLeased, ofKinds, w.warnOfMeanings(changes), lookalikes(have, changes))
-	if !prune {
-		notes = append(notes, w.warnOfLeftovers(have, changes)...)
-	}
-	return changes, kinds, notes
-}
-
-// withContentTypes gives the stored content types to the values whose formats have none. But a new value is
-// not JSON just because the old one was. Only a whole file or a value of another store can stay so.
-func (w Tree) withContentTypes(have tree.Tree) tree.Tree {
-	if !w.untyped {
-		return w.Tree
-	}
-	want := w.FillContentTypes(have)
-	for key, v := range w.Tree {
-		filled, before := want[key], have[key]
-		if filled.Equal(v) {
-			continue
-		}
-		format := w.formatOf(v)
-		replacesJSON := filled.ContentType == wire.TypeJSON && !bytes.Equal(filled.Data, before.Data)
-		if hasTypes(format) || replacesJSON && (format != "" || !staysJSON(before, v)) {
-			want[key] = v
-		}
-	}
-	return want
-}
-
-// staysJSON reports whether v is meant as JSON. A number in place of a null is not.
-func staysJSON(before, v tree.Value) bool {
-	isNested := bytes.ContainsAny(v.Data, "[{")
-	return json.Valid(v.Data) && (isNested || !trees.KeyOf("", before, "").KeepsPlace())
 }

@@ -28,3 +28,9 @@ func SortChanges(changes []tree.Change) {
 	rank := map[tree.Kind]int{tree.Delete: 1}
 	slices.SortFunc(changes, func(a, b tree.Change) int { return cmp.Or(rank[a.Kind]-rank[b.Kind], strings.Compare(a.Key, b.Key)) })
 }
+
+// KindOf returns the zero Kind for a text that it doesn't know.
+func KindOf(text string) document.Kind {
+	kind, _ := document.ParseKind(text)
+	return kind
+}

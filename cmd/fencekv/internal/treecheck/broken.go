@@ -1,13 +1,13 @@
-package treefile
+package treecheck
 
 import (
 	"bytes"
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
@@ -17,31 +17,6 @@ import (
 
 // refusedByVersion2 ends the warnings of version 1 and flags.
 const refusedByVersion2 = "A target of version 2 refuses this"
-
-// isStrict reports whether the rules of version 2 apply.
-func (f *Flags) isStrict() bool { return f.TargetVersion >= 2 }
-
-// isBlank reports whether a file has only white space, in any encoding.
-func isBlank(data []byte) bool {
-	text, err := textfile.Decode("", data)
-	return err == nil && !bytes.ContainsFunc(text, func(r rune) bool { return !unicode.IsSpace(r) && !textfile.IsInvisible(r) })
-}
-
-// checkBlank turns the blank files into mistakes, or into warnings.
-func (t *Tree) checkBlank() {
-	const problem = "has only white space. Restore it, or write a comment into it if it is meant to be empty"
-	var warnings []string
-	for _, file := range t.blank {
-		switch {
-		case slices.ContainsFunc(t.Mistakes, func(m *tree.Error) bool { return m.File == file }):
-		case t.strict:
-			t.Mistakes = append(t.Mistakes, &tree.Error{File: file, Line: 1, Text: problem})
-		default:
-			warnings = append(warnings, fmt.Sprintf("%s: warning: %s. %s", file, problem, refusedByVersion2))
-		}
-	}
-	t.warnings = append(t.warnings, firstWarnings(warnings)...)
-}
 
 // replacement is a source or a section's file that has none of the stored keys, while a plan deletes several there.
 type replacement struct {
@@ -58,7 +33,7 @@ func (r replacement) problem() string {
 
 // findReplacements returns the files of sections that are replacements, or else the source if it is one.
 // A file without keys is none. It is either blank, or empty on purpose.
-func (w Tree) findReplacements(have *trees.Tree, changes []tree.Change) (found []replacement) {
+func findReplacements(w treefile.Tree, have *trees.Tree, changes []tree.Change) (found []replacement) {
 	var deleted []string
 	for _, c := range changes {
 		if c.Kind == tree.Delete {
@@ -68,14 +43,14 @@ func (w Tree) findReplacements(have *trees.Tree, changes []tree.Change) (found [
 	if len(deleted) < 2 {
 		return nil
 	}
-	layers, bySection := w.allLayers(), w.groupBySection(deleted)
+	layers, bySection := w.AllLayers(), groupBySection(w, deleted)
 	var storedBelow []string
 	for _, layer := range layers {
-		below := w.groupBySection(storedBelow)
-		for _, file := range layer.sections {
+		below := groupBySection(w, storedBelow)
+		for _, file := range layer.Sections {
 			// If a lower layer has stored keys in the section, the deleted ones may have been its own too.
-			if own := bySection[file.section]; len(own) >= 2 && areAllNew(have, file.keys) && len(below[file.section]) == 0 {
-				found = append(found, replacement{file.path, have.Prefix, file.section, own})
+			if own := bySection[file.Section]; len(own) >= 2 && areAllNew(have, file.Keys) && len(below[file.Section]) == 0 {
+				found = append(found, replacement{file.Path, have.Prefix, file.Section, own})
 			}
 		}
 		for key := range layer.Tree {
@@ -84,8 +59,8 @@ func (w Tree) findReplacements(have *trees.Tree, changes []tree.Change) (found [
 			}
 		}
 	}
-	if source := layers[0]; found == nil && source.isLoaded && areAllNew(have, source.Keys()) {
-		return []replacement{{source.name, have.Prefix, "", deleted}}
+	if source := layers[0]; found == nil && source.Origin == "" && areAllNew(have, source.Keys()) {
+		return []replacement{{source.Name, have.Prefix, "", deleted}}
 	}
 	return found
 }
@@ -93,20 +68,20 @@ func (w Tree) findReplacements(have *trees.Tree, changes []tree.Change) (found [
 // warnOfLostOverrides warns of each section's file in an override folder that has none of the stored keys, while the
 // plan deletes several there or gives them the values of lower layers. A broken file does that. But so does a new
 // file that comes with a change of the source, so it is not refused.
-func (w Tree) warnOfLostOverrides(have *trees.Tree, changes []tree.Change) (warnings []string) {
-	for i := 1; i < len(w.layers); i++ {
+func warnOfLostOverrides(w treefile.Tree, have *trees.Tree, changes []tree.Change) (warnings []string) {
+	for i := 1; i < len(w.Layers); i++ {
 		var lost []string
 		for _, c := range changes {
-			getsLowerValue := c.Kind == tree.Update && w.owner[c.Key] < i && !bytes.Equal(c.Have.Data, c.Want.Data)
+			getsLowerValue := c.Kind == tree.Update && w.Owner[c.Key] < i && !bytes.Equal(c.Have.Data, c.Want.Data)
 			if getsLowerValue || c.Kind == tree.Delete {
 				lost = append(lost, c.Key)
 			}
 		}
-		bySection := w.groupBySection(lost)
-		for _, file := range w.layers[i].sections {
-			if own := bySection[file.section]; len(own) >= 2 && areAllNew(have, file.keys) {
+		bySection := groupBySection(w, lost)
+		for _, file := range w.Layers[i].Sections {
+			if own := bySection[file.Section]; len(own) >= 2 && areAllNew(have, file.Keys) {
 				warnings = append(warnings, fmt.Sprintf("%s: warning: has none of the keys that are stored under %s, and the plan updates or deletes %d there, such as %s. Check that it is not broken",
-					file.path, textfile.Quote(have.Prefix+file.section), len(own), textfile.Quote(have.Prefix+own[0])))
+					file.Path, textfile.Quote(have.Prefix+file.Section), len(own), textfile.Quote(have.Prefix+own[0])))
 			}
 		}
 	}
@@ -114,11 +89,11 @@ func (w Tree) warnOfLostOverrides(have *trees.Tree, changes []tree.Change) (warn
 }
 
 // groupBySection returns keys by the innermost section that they are in, among those of all layers.
-func (w Tree) groupBySection(keys []string) map[string][]string {
+func groupBySection(w treefile.Tree, keys []string) map[string][]string {
 	bySection := map[string][]string{}
-	for _, layer := range w.allLayers() {
-		for _, file := range layer.sections {
-			bySection[file.section] = nil
+	for _, layer := range w.AllLayers() {
+		for _, file := range layer.Sections {
+			bySection[file.Section] = nil
 		}
 	}
 	for _, key := range keys {
@@ -150,11 +125,11 @@ func isStored(have *trees.Tree, key string) bool {
 }
 
 // checkReplacements refuses the first replacement, if the rules of version 2 apply.
-func (w Tree) checkReplacements(have *trees.Tree, changes []tree.Change) error {
-	if !w.strict {
+func checkReplacements(w treefile.Tree, have *trees.Tree, changes []tree.Change) error {
+	if !w.Strict {
 		return nil
 	}
-	found := w.findReplacements(have, changes)
+	found := findReplacements(w, have, changes)
 	if found == nil {
 		return nil
 	}
@@ -164,11 +139,11 @@ func (w Tree) checkReplacements(have *trees.Tree, changes []tree.Change) error {
 }
 
 // warnOfReplacements is checkReplacements for version 1 and flags.
-func (w Tree) warnOfReplacements(have *trees.Tree, changes []tree.Change) (warnings []string) {
-	if w.strict {
+func warnOfReplacements(w treefile.Tree, have *trees.Tree, changes []tree.Change) (warnings []string) {
+	if w.Strict {
 		return nil
 	}
-	for _, r := range w.findReplacements(have, changes) {
+	for _, r := range findReplacements(w, have, changes) {
 		warnings = append(warnings, fmt.Sprintf("%s: warning: %s. Check that it is not broken. %s", r.name, r.problem(), refusedByVersion2))
 	}
 	return firstWarnings(warnings)

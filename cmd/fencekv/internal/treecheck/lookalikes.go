@@ -1,4 +1,4 @@
-package treefile
+package treecheck
 
 import (
 	"fmt"
@@ -13,9 +13,9 @@ import (
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
-// lookalikes returns a warning for each new key that looks like another key, in the store or in the
+// WarnOfLookalikes returns a warning for each new key that looks like another key, in the store or in the
 // file, or that has an invisible character. A reviewer can't see that in the plan.
-func lookalikes(have *trees.Tree, changes []tree.Change) (warnings []string) {
+func WarnOfLookalikes(have *trees.Tree, changes []tree.Change) (warnings []string) {
 	if len(changes) == 0 {
 		return nil
 	}
@@ -41,15 +41,6 @@ func lookalikes(have *trees.Tree, changes []tree.Change) (warnings []string) {
 		byLook[look] = c.Key
 	}
 	return firstWarnings(warnings)
-}
-
-// firstWarnings shortens a list of warnings of one kind.
-func firstWarnings(warnings []string) []string {
-	const most = 20
-	if len(warnings) > most {
-		warnings = append(warnings[:most], fmt.Sprintf("and %d more such warnings", len(warnings)-most))
-	}
-	return warnings
 }
 
 // Each of foreignTwins is a Cyrillic or Greek letter or a dash, and looks like the character at its
