@@ -37,6 +37,7 @@ type fleetOptions struct {
 	instanceCPUs  string
 	busyLoops     int           // beside the nodes
 	followerFirst bool          // among the endpoints; otherwise the leader
+	rotate        bool          // the endpoints, for each instance
 	ramp          time.Duration // of the start
 	bound         time.Duration // of a recovery
 }
@@ -66,6 +67,7 @@ func (o *options) addFleetFlags(f *flag.FlagSet, command string) {
 	f.StringVar(&o.fleet.instanceCPUs, "instance-cpus", "1", "`processors` of a fleet's instances, and of the callers of an overload")
 	f.IntVar(&o.fleet.busyLoops, "busy-loops", 0, "`number` of busy loops that share the nodes' processors once a fleet has started")
 	f.BoolVar(&o.fleet.followerFirst, "follower-first", false, "make a follower the first endpoint of a fleet, instead of the leader")
+	f.BoolVar(&o.fleet.rotate, "rotate", false, "let each instance of fencekv begin the list of endpoints at another node")
 	f.DurationVar(&o.fleet.ramp, "ramp", 0, "spread the start of a fleet over this time, which counts towards -bound (default: all at once)")
 	f.DurationVar(&o.fleet.bound, "bound", time.Minute, "how long a fleet may take to recover")
 }
@@ -116,7 +118,7 @@ func measureFleets(ctx context.Context, o *options, keys *credentials, t *table)
 			addresses = []string{"one"}
 		}
 		for _, from := range addresses {
-			plan := fleet.Plan{Kind: kind, Instances: o.fleet.instances, ManyAddresses: from == "many", Ramp: o.fleet.ramp}
+			plan := fleet.Plan{Kind: kind, Instances: o.fleet.instances, ManyAddresses: from == "many", Ramp: o.fleet.ramp, Rotate: o.fleet.rotate}
 			var runs []*fleetRun
 			for _, name := range o.storesUnder(kind) {
 				plan.Etcd = name == "etcd"

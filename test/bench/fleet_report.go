@@ -94,6 +94,9 @@ func describeFleet(p *fleet.Plan) string {
 		fleet.Config: "instances of `FollowConfig`", fleet.Exec: "processes of `exec --watch`",
 		fleet.Registrations: "registrations", fleet.Locks: "lock holders",
 	}[p.Kind]
+	if p.Rotate {
+		what += " with rotated endpoints"
+	}
 	if p.ManyAddresses {
 		return fmt.Sprintf("%d %s, each at its own address", p.Instances, what)
 	}

@@ -67,7 +67,7 @@ func connect(plan *Plan, dial dialFunc) (store, error) {
 	if plan.Etcd {
 		return newEtcdStore(plan, dial)
 	}
-	c, err := newFencekvClient(plan, plan.AdminSecret, dial)
+	c, err := newFencekvClient(plan, plan.Endpoints, plan.AdminSecret, dial)
 	return fencekvStore{c}, err
 }
 

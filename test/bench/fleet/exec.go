@@ -54,7 +54,7 @@ func (f *instances) execCommand(ctx context.Context, i *instance) *exec.Cmd {
 	}
 	cmd := exec.CommandContext(ctx, f.Binary, append(args, "--", "sh", "-c", execScript, strconv.Itoa(i.number))...)
 	cmd.Env = []string{
-		"PATH=" + os.Getenv("PATH"), "FENCEKV_ADDR=" + strings.Join(f.Endpoints, ","),
+		"PATH=" + os.Getenv("PATH"), "FENCEKV_ADDR=" + strings.Join(f.endpointsOf(i.number), ","),
 		"FENCEKV_CACERT=" + f.CA, "FENCEKV_AUTH_TOKEN=" + f.Secrets[i.service],
 	}
 	cmd.SysProcAttr = local.ChildAttributes()

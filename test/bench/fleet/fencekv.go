@@ -8,12 +8,12 @@ import (
 	"github.com/fencekv/fencekv/client"
 )
 
-func newFencekvClient(plan *Plan, secret string, dial dialFunc) (*client.Client, error) {
-	return client.New(client.Config{Endpoints: plan.Endpoints, AuthToken: secret, TLS: client.TLSFiles{CA: plan.CA}, Dial: dial})
+func newFencekvClient(plan *Plan, endpoints []string, secret string, dial dialFunc) (*client.Client, error) {
+	return client.New(client.Config{Endpoints: endpoints, AuthToken: secret, TLS: client.TLSFiles{CA: plan.CA}, Dial: dial})
 }
 
 func (f *instances) prepareFencekv(i *instance) (lifeFunc, error) {
-	c, err := newFencekvClient(f.Plan, f.Secrets[i.service], i.dial)
+	c, err := newFencekvClient(f.Plan, f.endpointsOf(i.number), f.Secrets[i.service], i.dial)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 )
 
@@ -48,6 +49,7 @@ type Plan struct {
 	ManyAddresses bool          // each instance calls from its own loopback address
 	Ramp          time.Duration // over which the instances start
 	Endpoints     []string
+	Rotate        bool     // each instance of fencekv begins Endpoints at another node
 	CA            string   // file
 	AdminSecret   string   // of the bystander
 	Secrets       []string // by service
@@ -57,6 +59,15 @@ type Plan struct {
 // Follows reports whether the instances learn of a change from the store. The other kinds learn of it
 // from a Request.
 func (p *Plan) Follows() bool { return p.Kind == Config || p.Kind == Exec }
+
+// endpointsOf returns the endpoints in the order of one instance.
+func (p *Plan) endpointsOf(instance int) []string {
+	if !p.Rotate {
+		return p.Endpoints
+	}
+	first := instance % len(p.Endpoints)
+	return slices.Concat(p.Endpoints[first:], p.Endpoints[:first])
+}
 
 // Request asks for a Status.
 type Request struct {
