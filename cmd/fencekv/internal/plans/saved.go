@@ -12,7 +12,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
-	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // Saved is a plan from a file. It applies only while the tree under its prefix is unchanged, except by the
@@ -105,38 +104,35 @@ func (s *Saved) readProgress(ctx context.Context, c *client.Client, have *trees.
 	if have.Store != s.file.Store && have.Store != "" { // ReadChanges explains a node that is too old to name its store
 		return done, &trees.OutdatedError{Prefix: prefix, Wrong: "the plan was made for another cluster", Advice: "Nothing was applied. Check --addr or --context, or make a new plan."}
 	}
-	since, err := trees.ReadChanges(ctx, c, prefix, 0, client.AfterRevision(s.file.Revision))
+	later, err := readLaterChanges(ctx, c, prefix, s.file.Revision, s.hasSent)
 	if err != nil {
 		return done, err
 	}
 	done.revision = s.file.Revision
-	var others []wire.TreeChange
-	for _, change := range since.Changes { // the newest first
+	for _, change := range later.own {
 		switch {
-		case strings.HasPrefix(change.RequestID, s.id()):
-			if !done.hasAborted { // otherwise that later abort has undone it
-				done.changes = min(done.changes+trees.CountKeys(change), len(s.file.Changes))
-			}
 		case strings.HasPrefix(change.RequestID, s.abortID()):
 			done.hasAborted = true
-		default:
-			others = append(others, change)
-			continue
+		case !done.hasAborted: // otherwise that later abort has undone it
+			done.changes = min(done.changes+trees.CountKeys(change), len(s.file.Changes))
 		}
 		done.revision = max(done.revision, change.Revision)
 	}
 	if done.hasAborted && done.changes > 0 { // one transaction has made all that the abort had left to do
 		done.changes = len(s.file.Changes)
 	}
+	others := later.others
 	// A part of the plan is only applied to an unchanged tree, so it needs no history before it.
-	if others == nil && (since.Complete || done.changes > 0) {
-		if !since.Complete {
+	continuesPart := others == nil && done.changes > 0
+	if later.areAllOwn() || continuesPart {
+		if !later.isComplete {
 			done.changes = s.countApplied(have)
 		}
 		if unchanged, err := isUnchanged(ctx, c, prefix, s.guard.Since(done.revision)); unchanged || err != nil {
 			return done, err
 		}
-		if since, err = trees.ReadChanges(ctx, c, prefix, 0, client.AfterRevision(done.revision)); err != nil {
+		since, err := trees.ReadChanges(ctx, c, prefix, 0, client.AfterRevision(done.revision))
+		if err != nil {
 			return done, err
 		}
 		others = since.Changes // they have just arrived
@@ -180,6 +176,11 @@ func (s *Saved) appliedPart(done progress) string {
 }
 
 func (s *Saved) id() string { return "plan-" + s.file.Sum[:24] + "-" }
+
+// hasSent reports whether a run of this plan has made a request.
+func (s *Saved) hasSent(requestID string) bool {
+	return strings.HasPrefix(requestID, s.id()) || strings.HasPrefix(requestID, s.abortID())
+}
 
 // options returns what makes a transaction the next part of the plan. Each lock gets its own request ID,
 // because a refusal or a seal uses one up.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 
 	"github.com/fencekv/fencekv/client"
@@ -35,15 +34,11 @@ func (p *Plan) CheckCurrent(ctx context.Context) error { return p.checkCurrentEx
 
 // checkCurrentExcept is like CheckCurrent, but allows the change of one request.
 func (p *Plan) checkCurrentExcept(ctx context.Context, requestID string) error {
-	since, err := trees.ReadChanges(ctx, p.client, p.Have.Prefix, 0, client.AfterRevision(p.Have.Revision))
-	if err != nil {
+	later, err := readLaterChanges(ctx, p.client, p.Have.Prefix, p.Have.Revision, func(id string) bool { return id == requestID })
+	if err != nil || later.areAllOwn() {
 		return err
 	}
-	others := slices.DeleteFunc(since.Changes, func(c wire.TreeChange) bool { return c.RequestID == requestID })
-	if len(others) == 0 && since.Complete { // a restore leaves no change in the history
-		return nil
-	}
-	return trees.Outdated(p.Have.Prefix, others, "The plan was not applied. Check these changes, and make it again.")
+	return trees.Outdated(p.Have.Prefix, later.others, "The plan was not applied. Check these changes, and make it again.")
 }
 
 // PredictAbort returns what AfterAbort will return once the change of a revision is undone. It only serves to find
