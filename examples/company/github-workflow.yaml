@@ -1,12 +1,13 @@
 # The pipeline in GitHub Actions. Its commands are tested, but this file has not run on GitHub.
 #
-# - Runners need fencekv, FENCEKV_ADDR and FENCEKV_CACERT. Use a fresh one for each job, because a
+# - Runners need bash, Git, fencekv, FENCEKV_ADDR and FENCEKV_CACERT. Use a fresh one for each job, because a
 #   pull request can run anything on it.
 # - Keep FENCEKV_STAGE and FENCEKV_RELEASE in their environments, and allow only main to use those.
 # - Let the environment production require an approval.
 # - Keep each rollout in a separate step that begins with exec. Cancel signals only the step's shell,
 #   and apply must get that signal to undo its change.
 # - Keep --take-over. Without it, a rollout that is stuck after an outage refuses the next merge.
+# - trailers.sh lets a commit message ask for --replace-hotfix or --accept-file. It needs the history.
 on:
   pull_request:
   push:
@@ -14,15 +15,17 @@ on:
 concurrency: configuration-${{ github.ref }}
 env:
   MESSAGE: ${{ github.event.head_commit.message }}
+  BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
 jobs:
   review:
     if: github.event_name == 'pull_request'
     runs-on: self-hosted
     steps:
       - uses: actions/checkout@v4
+        with: {fetch-depth: 0}
       - run: |
-          fencekv diff staging.target.yaml
-          fencekv diff prod.target.yaml
+          ./trailers.sh fencekv diff staging.target.yaml
+          ./trailers.sh fencekv diff prod.target.yaml
           fencekv access apply access.yaml --dry-run
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_REVIEW }}
@@ -32,10 +35,11 @@ jobs:
     environment: staging
     steps:
       - uses: actions/checkout@v4
-      - run: exec fencekv apply staging.target.yaml --yes --take-over --reason "$MESSAGE"
+        with: {fetch-depth: 0}
+      - run: exec ./trailers.sh fencekv apply staging.target.yaml --yes --take-over --reason "$MESSAGE"
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_STAGE }}
-      - run: fencekv diff prod.target.yaml --take-over --out prod.plan
+      - run: ./trailers.sh fencekv diff prod.target.yaml --take-over --out prod.plan
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_STAGE }}
       - uses: actions/upload-artifact@v4

@@ -66,7 +66,10 @@ func TestCompanyCancel(t *testing.T) {
 }
 
 // applyStep returns the script with which a job of the example's workflow rolls out.
-func applyStep(t *testing.T, job string) string {
+func applyStep(t *testing.T, job string) string { return workflowStep(t, job, "fencekv apply") }
+
+// workflowStep returns the first script of a job that has a command.
+func workflowStep(t *testing.T, job, command string) string {
 	text, err := os.ReadFile(companyFiles + "/github-workflow.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -78,11 +81,11 @@ func applyStep(t *testing.T, job string) string {
 		t.Fatal(err)
 	}
 	for _, step := range workflow.Jobs[job].Steps {
-		if strings.Contains(step.Run, "fencekv apply") {
+		if strings.Contains(step.Run, command) {
 			return step.Run
 		}
 	}
-	t.Fatalf("the job %s applies nothing", job)
+	t.Fatalf("the job %s has no %s", job, command)
 	return ""
 }
 

@@ -94,7 +94,7 @@ func TestCompany(t *testing.T) {
 	if len(setup) != 9 {
 		t.Errorf("the setup has %d commands, and the example's README promises nine", len(setup))
 	}
-	for _, step := range regexp.MustCompile(`(?:run:| ) (fencekv .*\n)`).FindAllStringSubmatch(c.read("github-workflow.yaml"), -1) {
+	for _, step := range regexp.MustCompile(`(?:run:|\.sh| ) (fencekv .*\n)`).FindAllStringSubmatch(c.read("github-workflow.yaml"), -1) {
 		if !strings.Contains(environments+companyPromises, step[1]) {
 			t.Errorf("nothing tries this step of the workflow: %s", step[1])
 		}

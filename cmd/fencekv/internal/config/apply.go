@@ -66,7 +66,7 @@ for large changes, copies and excluded keys.`,
 		},
 	}
 	f.Define(cmd)
-	f.DefineReplaceHotfix(cmd)
+	f.DefineExceptions(cmd)
 	r.Define(cmd)
 	r.DefineCheck(cmd)
 	cmd.Flags().BoolVar(&f.Dry, "dry-run", false, "only show what would change, and whether the store would accept it")

@@ -20,6 +20,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/rollout"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 )
 
@@ -27,7 +28,7 @@ import (
 const exitDifferent = cli.ExitStatus(8)
 
 // planFlags are the flags of diff that only mean something for a plan.
-var planFlags = append([]string{"out", "mode", plans.ReplaceHotfixFlag, rollout.TakeOverFlag}, plans.MakingFlags...)
+var planFlags = slices.Concat([]string{"out", "mode", rollout.TakeOverFlag}, plans.ExceptionFlags, plans.MakingFlags)
 
 // diffFlags are the flags of diff.
 type diffFlags struct {
@@ -85,7 +86,7 @@ See docs/reference/trees.md for --from-prefix, --override and --exclude.`,
 		},
 	}
 	f.Define(cmd)
-	f.DefineReplaceHotfix(cmd)
+	f.DefineExceptions(cmd)
 	f.rollout.Define(cmd)
 	cmd.Flags().BoolVar(&f.exitCode, "exit-code", false, "exit with code 8 if there are differences")
 	cmd.Flags().StringVar(&f.out, "out", "", "save the plan to this `file`, or with - to standard output")
@@ -119,7 +120,7 @@ func diff(a *cli.App, cmd *cobra.Command, args []string, f *diffFlags) ([]tree.C
 	case cmd.Flags().Changed("leased"):
 		return nil, errors.New("--leased is for trees in the store\nGive PREFIX/@REVISION or two prefixes, or leave it out")
 	case version != "" && !isCopy && (len(args) == 1 || !strings.HasSuffix(args[1], "/")):
-		if err := cli.RefuseFlags(cmd, "versions of a key", "out", "mode", "override", "expand-overrides", "exclude", plans.ReplaceHotfixFlag, rollout.TakeOverFlag); err != nil {
+		if err := cli.RefuseFlags(cmd, "versions of a key", "out", "mode", "override", "expand-overrides", "exclude", plans.ReplaceHotfixFlag, treefile.AcceptFlag, rollout.TakeOverFlag); err != nil {
 			return nil, err
 		}
 		return diffVersions(cmd.Context(), a, c.Client, args, f.Revisions)

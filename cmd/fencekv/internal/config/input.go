@@ -62,7 +62,7 @@ func (in *input) open(a *cli.App, cmd *cobra.Command, args []string, f *plans.Fl
 			overruled, err = r.Adopt(in.saved.Strategy(), "the target, and make a new plan")
 		}
 	}
-	if err := cmp.Or(err, r.Complete(cmd), f.CheckReplaceHotfix()); err != nil || !r.HasTarget() {
+	if err := cmp.Or(err, r.Complete(cmd), f.CheckExceptions()); err != nil || !r.HasTarget() {
 		return err
 	}
 	if f.HasNotes(a) {
@@ -131,8 +131,10 @@ func loadSaved(a *cli.App, cmd *cobra.Command, path string) (*plans.Saved, error
 		return nil, fmt.Errorf("%s needs the prefix, because %s is not a saved plan\n%s FILE PREFIX/\nA target needs no prefix. It is a file with the line fencekvTarget: 2",
 			cmd.Name(), cmp.Or(term.Mark(path == "-", "its input"), path), cmd.CommandPath())
 	}
-	if err == nil && cmd.Flags().Changed(plans.ReplaceHotfixFlag) {
-		return nil, errors.New("--replace-hotfix does not go with a saved plan\nPass it to diff when you save the plan, which then carries it")
+	for _, name := range plans.ExceptionFlags {
+		if err == nil && cmd.Flags().Changed(name) {
+			return nil, fmt.Errorf("--%s does not go with a saved plan\nPass it to diff when you save the plan, which then carries it", name)
+		}
 	}
 	return saved, cmp.Or(err, cli.RefuseFlags(cmd, "a saved plan", plans.MakingFlags...))
 }

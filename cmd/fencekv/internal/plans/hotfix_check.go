@@ -2,19 +2,14 @@ package plans
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strings"
-
-	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
 // ReplaceHotfixFlag names the keys whose hotfixes a plan may revert.
@@ -22,22 +17,6 @@ const ReplaceHotfixFlag = "replace-hotfix"
 
 // protectingVersion is the first version of targets that refuses to revert a hotfix.
 const protectingVersion = 2
-
-// DefineReplaceHotfix defines ReplaceHotfixFlag. A target can't set it, because it is a decision about one run.
-func (f *Flags) DefineReplaceHotfix(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVar(&f.replaceHotfixes, ReplaceHotfixFlag, nil, "let a target revert the hotfix of this `key`; repeat it for each key")
-}
-
-// CheckReplaceHotfix returns an error if ReplaceHotfixFlag can't mean anything for a plan that is made now.
-func (f *Flags) CheckReplaceHotfix() error {
-	switch {
-	case len(f.replaceHotfixes) > 0 && f.TargetVersion < protectingVersion:
-		return errors.New("--replace-hotfix needs a target with fencekvTarget: 2\nOther plans only warn of a hotfix, so leave it out")
-	case slices.Contains(f.replaceHotfixes, ""):
-		return errors.New("--replace-hotfix is empty\nName a key, or leave it out")
-	}
-	return nil
-}
 
 // targetVersion returns that of the target from which the plan was made, or 0.
 func (p *Plan) targetVersion(f *Flags) int {
@@ -69,7 +48,7 @@ func (p *Plan) replaceableHotfixes() map[string]bool {
 	return keys
 }
 
-// hotfixReport has what a plan does to the writes that no target has made.
+// hotfixReport has what a plan does to the writes that may be hotfixes.
 type hotfixReport struct {
 	found     []*hotfix
 	corrected []string // see hotfixSearch.corrected
@@ -86,13 +65,15 @@ type hotfix struct {
 	Reason   string      `json:"reason,omitempty"`
 	At       string      `json:"at,omitempty"`
 
-	key, name string // with and without the prefix
-	version   uint64 // see versionBeforeHotfix
+	key, name  string // with and without the prefix
+	version    uint64 // see versionBeforeHotfix
+	isMarked   bool   // another author has applied a target
+	isRollback bool   // see isRolledBack
 }
 
 func newHotfix(prefix string, c tree.Change, v verdict, w keyWrite, past keyPast) *hotfix {
 	h := &hotfix{Verdict: v, Revision: w.Revision, Author: w.Author, Person: w.Person, Reason: w.Reason, At: w.At, key: prefix + c.Key, name: c.Key}
-	h.version = past.versionBeforeHotfix()
+	h.version, h.isMarked = past.versionBeforeHotfix(), isMarked(w.RequestID)
 	return h
 }
 
@@ -173,33 +154,6 @@ func failedCheck(err error) error {
 	return fmt.Errorf("nothing was changed, because the search for hotfixes failed: %w", err)
 }
 
-// refuseHotfixes returns the error that names the hotfixes, and the three ways on.
-func (p *Plan) refuseHotfixes(a *cli.App, refused []*hotfix) error {
-	what := "a hotfix"
-	if len(refused) > 1 {
-		what = fmt.Sprintf("the hotfixes of %d keys", len(refused))
-	}
-	var named, rollbacks, flags []string
-	for _, h := range refused[:min(len(refused), namedHotfixes)] {
-		named = append(named, fmt.Sprintf("  %s: %s", term.Printable(h.key), h.byline()))
-		rollback := a.Flags.Suggest("delete", h.key)
-		if h.version != 0 {
-			rollback = a.Flags.Suggest("rollback", h.key, cli.VersionName(h.version))
-		}
-		rollbacks = append(rollbacks, "  "+term.Printable(rollback))
-		flags = append(flags, "--"+ReplaceHotfixFlag+" "+term.Printable(shell.Word(h.key)))
-	}
-	if more := len(refused) - namedHotfixes; more > 0 {
-		named = append(named, fmt.Sprintf("  ... and %d more, which fencekv diff --full shows", more))
-	}
-	lines := slices.Concat(
-		[]string{"this plan would revert " + what + ". Nothing was changed"}, named,
-		[]string{"To keep a hotfix, put its value into the file, or make the same delete there.", "To end it, roll it back:"}, rollbacks,
-		[]string{"To let the plan replace it, " + term.Mark(p.saved != nil, "make a new plan and ") + "pass:", "  " + strings.Join(flags, " ")},
-	)
-	return errors.New(strings.Join(lines, "\n"))
-}
-
 // whyNotRefused ends the warning of a hotfix that a plan replaces.
 var whyNotRefused = map[verdict]string{
 	revertsHotfix:   "--replace-hotfix allows it",
@@ -208,19 +162,28 @@ var whyNotRefused = map[verdict]string{
 	lacksHistory:    "its history is too short to compare",
 	precedesRestore: "it was written before a restore",
 	precedesTargets: "no target is known to have written before it",
+
+	revertsOtherAuthor: "the plan takes it back",
 }
 
 // noteReport warns of the hotfixes that don't refuse the plan, unless an earlier report has them. That may be nil.
 func (p *Plan) noteReport(a *cli.App, earlier *hotfixReport) {
 	known := earlier.byName()
-	var lines []string
+	var unmarked, marked []string
 	for _, h := range p.hotfixes.found {
 		isKnown := known[h.name] != nil && known[h.name].Revision == h.Revision
-		if !h.Refused && !isKnown {
-			lines = append(lines, fmt.Sprintf("  %s: %s (%s)", term.Printable(h.name), h.byline(), whyNotRefused[h.Verdict]))
+		if h.Refused || isKnown {
+			continue
+		}
+		line := fmt.Sprintf("  %s: %s (%s)", term.Printable(h.name), h.byline(), whyNotRefused[h.Verdict])
+		if h.isMarked {
+			marked = append(marked, line)
+		} else {
+			unmarked = append(unmarked, line)
 		}
 	}
-	noteReplaced(a, "what was written without a target", lines)
+	noteReplaced(a, "what was written without a target", unmarked)
+	noteReplaced(a, "what another author has applied with a target", marked)
 }
 
 // noteUnusedKeys warns of the keys of ReplaceHotfixFlag that make no difference. Left in a pipeline, they would

@@ -19,6 +19,7 @@ const parallelReads = 8
 type pastReader struct {
 	plan      *Plan
 	passwords mask
+	applier   author
 }
 
 // findHotfixes judges each key that the plan changes.
@@ -27,11 +28,12 @@ func (p *Plan) findHotfixes(ctx context.Context) (*hotfixReport, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := pastReader{p, passwords}
+	r := pastReader{plan: p, passwords: passwords}
 	newest, err := r.readChanges(ctx)
 	if err != nil {
 		return nil, err
 	}
+	r.applier = p.findApplier(ctx, newest)
 	changes := r.findDoubtful(newest)
 	pasts, err := r.readKeys(ctx, changes)
 	if err != nil {
@@ -48,7 +50,9 @@ func (p *Plan) findHotfixes(ctx context.Context) (*hotfixReport, error) {
 		if verdict == noHotfix || keepsValue && verdict != revertsHotfix {
 			continue
 		}
-		report.found = append(report.found, newHotfix(p.Have.Prefix, c, verdict, write, pasts[i]))
+		h := newHotfix(p.Have.Prefix, c, verdict, write, pasts[i])
+		h.isRollback = pasts[i].isRolledBack(prefix)
+		report.found = append(report.found, h)
 		report.corrected = append(report.corrected, p.Have.Prefix+c.Key)
 	}
 	for _, change := range newest.Changes {
@@ -64,15 +68,20 @@ func (r pastReader) readChanges(ctx context.Context, options ...client.ReadOptio
 	return r.plan.client.Changes(ctx, r.plan.Have.Prefix, options...)
 }
 
-// findDoubtful returns the changes of the plan whose keys may have an unmarked last write. Usually the newest
-// page of the history clears all keys, so that none needs a request.
+// findDoubtful returns the changes of the plan whose keys may have a last write that is unmarked, or by another
+// author. Usually the newest page of the history clears all keys, so that none needs a request.
 func (r pastReader) findDoubtful(newest *client.Changes) (doubtful []tree.Change) {
-	lastIsMarked := map[string]bool{}
+	cleared, deleted := map[string]bool{}, map[string]bool{}
+	for _, c := range r.plan.Changes {
+		deleted[r.plan.Have.Prefix+c.Key] = c.Kind == tree.Delete
+	}
 	listsAllKeys := newest.Next == 0
 	for _, change := range newest.Changes {
 		for _, k := range change.Keys {
-			if _, seen := lastIsMarked[k.Key]; !seen {
-				lastIsMarked[k.Key] = isMarked(change.RequestID)
+			if _, seen := cleared[k.Key]; !seen {
+				hasNoPast := k.Version == 1 && !deleted[k.Key] // that the plan could return to
+				isOrdinary := hasNoPast || authorOf(change.Author, change.Person) == r.applier
+				cleared[k.Key] = isMarked(change.RequestID) && isOrdinary
 			}
 		}
 		if len(change.MoreKeys) > 0 && !isMarked(change.RequestID) {
@@ -81,7 +90,7 @@ func (r pastReader) findDoubtful(newest *client.Changes) (doubtful []tree.Change
 		}
 	}
 	for _, c := range r.plan.Changes {
-		isCleared, seen := lastIsMarked[r.plan.Have.Prefix+c.Key]
+		isCleared, seen := cleared[r.plan.Have.Prefix+c.Key]
 		if !seen {
 			isCleared = listsAllKeys
 		}
@@ -124,14 +133,39 @@ func (r pastReader) readKey(ctx context.Context, c tree.Change) (keyPast, error)
 	}
 	past := pastOf(h)
 	past.isPassword, past.deletes = r.passwords[c.Key], c.Kind == tree.Delete
-	_, earlier, _ := past.splitAtLastWrite()
+	for i, w := range past.writes {
+		past.writes[i].isByOther = authorOf(w.Author, w.Person) != r.applier
+	}
+	last, earlier, _ := past.splitAtLastWrite()
+	if last != nil && isMarked(last.RequestID) && last.isByOther {
+		earlier, _ = past.beforeOtherAuthor(last)
+	}
 	for i := range earlier {
 		w := &earlier[i]
 		if w.isPlanned, err = r.isPlanned(ctx, c, w.ValueMeta); err != nil || w.isPlanned {
 			break
 		}
 	}
+	if err == nil {
+		past.isBack, err = r.isBack(ctx, c, past)
+	}
 	return past, err
+}
+
+// isBack returns keyPast.isBack.
+func (r pastReader) isBack(ctx context.Context, c tree.Change, past keyPast) (bool, error) {
+	planned, isAbsent := past.plannedIndex(), c.Kind == tree.Add
+	switch {
+	case planned < 0:
+		return false, nil
+	case planned == len(past.writes)-1:
+		return past.isComplete && isAbsent, nil
+	}
+	toPresent := tree.Change{Key: c.Key, Kind: tree.Add, Want: c.Have}
+	if isAbsent {
+		toPresent.Kind = tree.Delete
+	}
+	return r.isPlanned(ctx, toPresent, past.writes[planned+1].ValueMeta)
 }
 
 // pastOf returns the writes of a key as its tree sees them. A value that expires is no part of the tree, so it

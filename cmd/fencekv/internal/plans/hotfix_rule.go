@@ -14,7 +14,7 @@ const targetMark = "-target"
 
 func isMarked(requestID string) bool { return strings.HasSuffix(requestID, targetMark) }
 
-// verdict says what a plan does to the last write of a key, if no target has made that. JSON shows its text.
+// verdict says what a plan does to the last write of a key, if that may be a hotfix. JSON shows its text.
 type verdict string
 
 // Only revertsHotfix refuses a plan. The others get a warning.
@@ -26,6 +26,8 @@ const (
 	lacksHistory    verdict = "missing_history"
 	precedesRestore verdict = "before_restore"
 	precedesTargets verdict = "before_targets"
+
+	revertsOtherAuthor verdict = "other_author"
 )
 
 // keyPast has the facts about one key that a plan changes.
@@ -34,6 +36,8 @@ type keyPast struct {
 	isComplete bool       // the key did not exist before the oldest of them
 	isPassword bool
 	deletes    bool // the plan deletes the key
+
+	isBack bool // the key now has the state from just before the write that the plan repeats
 }
 
 // keyWrite is one version of a key.
@@ -41,6 +45,7 @@ type keyWrite struct {
 	wire.ValueMeta
 	isPlanned bool // the plan gives the key this state
 	hasFailed bool // the node knows that its rollout was undone
+	isByOther bool // its author is not who applies the plan
 }
 
 // prefixPast has the revisions of some events under a prefix. Each is 0 if none is known.
@@ -64,7 +69,7 @@ func judgeHotfix(k keyPast, prefix prefixPast) (verdict, keyWrite) {
 	case last == nil:
 		return lacksHistory, k.writes[0]
 	case isMarked(last.RequestID):
-		return noHotfix, keyWrite{}
+		return judgeMarked(k, last, prefix)
 	}
 
 	isCut := !hasMark && !k.isComplete
@@ -128,7 +133,7 @@ func (w keyWrite) isLastingMark() bool { return isMarked(w.RequestID) && !w.hasF
 // versionBeforeHotfix returns the version that ends a hotfix, or 0 if that takes a delete. It is the one that the
 // plan returns to, unless that has failed a rollout.
 func (k keyPast) versionBeforeHotfix() uint64 {
-	planned := slices.IndexFunc(k.writes, func(w keyWrite) bool { return w.isPlanned })
+	planned := k.plannedIndex()
 	if planned < 0 || k.deletes {
 		return 0
 	}
@@ -142,6 +147,11 @@ func (k keyPast) versionBeforeHotfix() uint64 {
 		}
 	}
 	return 0
+}
+
+// plannedIndex returns the position of the write that the plan repeats, or -1.
+func (k keyPast) plannedIndex() int {
+	return slices.IndexFunc(k.writes, func(w keyWrite) bool { return w.isPlanned })
 }
 
 func beginsWithUndo(writes []keyWrite) bool {

@@ -22,6 +22,9 @@ func parsePast(writes, planned string) keyPast {
 		switch how {
 		case "target":
 			w.RequestID += targetMark
+		case "other":
+			w.RequestID += targetMark
+			w.isByOther = true
 		case "aborted": // after a hotfix had replaced it
 			w.RequestID += targetMark
 			w.hasFailed = true
@@ -90,6 +93,18 @@ func TestJudgeHotfix(t *testing.T) {
 		{"target=1 aborted=2 put=3", "2", marked, false, revertsHotfix, 30},
 		{"aborted=1 put=2", "-", marked, false, revertsHotfix, 20},
 
+		// Another author has applied the target.
+		{"target=1 other=2", "1", marked, false, revertsOtherAuthor, 20},
+		{"target=1 other=2 other=3", "1", marked, false, revertsOtherAuthor, 30},
+		{"target=1 other=2 target=1 undo=2", "1", marked, false, revertsOtherAuthor, 20},
+		{"target=1 other=2 undo=1", "2", marked, false, noHotfix, 0},
+		{"target=1 other=2", "3", marked, false, noHotfix, 0},
+		{"target=1 other=2", "-", marked, false, noHotfix, 0},
+		{"target=1 target=2 other=3", "1", marked, false, noHotfix, 0},
+		{"other=1", "-", marked, false, revertsOtherAuthor, 10},
+		{"other=1", "-", prefixPast{firstChange: 10}, false, noHotfix, 0},
+		{"target=1 other=2", "unread", marked, true, changesPassword, 20},
+
 		// The limits.
 		{"target=1 put=2", "1", marked, true, changesPassword, 20},
 		{"target=1 target=2", "1", marked, true, noHotfix, 0},
@@ -114,6 +129,17 @@ func TestJudgeHotfix(t *testing.T) {
 		if got, write := judgeHotfix(past, c.prefix); got != c.want || write.Revision != c.revision {
 			t.Errorf("%q and then %s, with %+v: got %q of revision %d, want %q of %d", c.writes, c.planned, c.prefix, got, write.Revision, c.want, c.revision)
 		}
+	}
+}
+
+// If this fails, two people with one role take back each other's changes without a warning.
+func TestAuthorIsThePerson(t *testing.T) {
+	ann, bob := wire.Person{ID: "ann"}, wire.Person{ID: "bob"}
+	if authorOf("oncall", ann) == authorOf("oncall", bob) {
+		t.Error("two people count as one author")
+	}
+	if authorOf("oncall", ann) != authorOf(ann.ID, ann) {
+		t.Error("a person's write and their whoami count as two authors")
 	}
 }
 

@@ -27,6 +27,7 @@ type Flags struct {
 	Strategy  Strategy // for a saved plan; nil without a target
 
 	replaceHotfixes []string
+	acceptedFiles   []string
 	held            cli.HeldNotes
 
 	// Only apply and import have these.
@@ -94,6 +95,7 @@ func New(ctx context.Context, c *client.Client, w treefile.Tree, prefix string, 
 		p.Changes, p.Want.Kinds, p.Want.Notes = findChanges(w, have, prune)
 		p.fileWarnings = treecheck.WarnOfFiles(w, have, p.Changes, prune)
 		if prune {
+			p.Want.Notes = append(p.Want.Notes, treecheck.NoteAccepted(w, have, p.Changes)...)
 			if err := treecheck.CheckPrune(w, have, p.Changes); err != nil {
 				return p, err
 			}
@@ -115,6 +117,7 @@ func Review(ctx context.Context, c *cli.Caller, w treefile.Tree, path, prefix st
 	if w.Mistakes != nil && len(w.Tree) == 0 {
 		return nil, w.Mistakes
 	}
+	w.Accept(f.acceptedFiles, f.Target)
 	p, err := New(ctx, c.Client, w, prefix, f.Prune && w.Mistakes == nil)
 	var found treefile.Mistakes
 	if err == nil {

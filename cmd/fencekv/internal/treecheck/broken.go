@@ -2,11 +2,13 @@ package treecheck
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/internal/text/textfile"
@@ -32,14 +34,9 @@ func (r replacement) problem() string {
 }
 
 // findReplacements returns the files of sections that are replacements, or else the source if it is one.
-// A file without keys is none. It is either blank, or empty on purpose.
+// A file without keys is none. It is either a treefile.EmptyFile, or empty on purpose.
 func findReplacements(w treefile.Tree, have *trees.Tree, changes []tree.Change) (found []replacement) {
-	var deleted []string
-	for _, c := range changes {
-		if c.Kind == tree.Delete {
-			deleted = append(deleted, c.Key)
-		}
-	}
+	deleted := deletedKeys(changes)
 	if len(deleted) < 2 {
 		return nil
 	}
@@ -65,9 +62,9 @@ func findReplacements(w treefile.Tree, have *trees.Tree, changes []tree.Change) 
 	return found
 }
 
-// warnOfLostOverrides warns of each section's file in an override folder that has none of the stored keys, while the
-// plan deletes several there or gives them the values of lower layers. A broken file does that. But so does a new
-// file that comes with a change of the source, so it is not refused.
+// warnOfLostOverrides warns of an override file, or a section's file in an override folder, that has none of the
+// stored keys, while the plan deletes several there or gives them the values of lower layers. A broken file does
+// that. But so does a new file that comes with a change of the source, so it is not refused.
 func warnOfLostOverrides(w treefile.Tree, have *trees.Tree, changes []tree.Change) (warnings []string) {
 	for i := 1; i < len(w.Layers); i++ {
 		var lost []string
@@ -77,8 +74,13 @@ func warnOfLostOverrides(w treefile.Tree, have *trees.Tree, changes []tree.Chang
 				lost = append(lost, c.Key)
 			}
 		}
-		bySection := groupBySection(w, lost)
-		for _, file := range w.Layers[i].Sections {
+		layer := w.Layers[i]
+		files, bySection := layer.Sections, groupBySection(w, lost)
+		if layer.Format != "" { // a single file covers the whole prefix
+			files = []treefile.ParsedFile{{Path: layer.Name, Keys: layer.Keys()}}
+			bySection[""] = lost
+		}
+		for _, file := range files {
 			if own := bySection[file.Section]; len(own) >= 2 && areAllNew(have, file.Keys) {
 				warnings = append(warnings, fmt.Sprintf("%s: warning: has none of the keys that are stored under %s, and the plan updates or deletes %d there, such as %s. Check that it is not broken",
 					file.Path, textfile.Quote(have.Prefix+file.Section), len(own), textfile.Quote(have.Prefix+own[0])))
@@ -86,6 +88,16 @@ func warnOfLostOverrides(w treefile.Tree, have *trees.Tree, changes []tree.Chang
 		}
 	}
 	return firstWarnings(warnings)
+}
+
+func deletedKeys(changes []tree.Change) []string {
+	var deleted []string
+	for _, c := range changes {
+		if c.Kind == tree.Delete {
+			deleted = append(deleted, c.Key)
+		}
+	}
+	return deleted
 }
 
 // groupBySection returns keys by the innermost section that they are in, among those of all layers.
@@ -124,18 +136,24 @@ func isStored(have *trees.Tree, key string) bool {
 	return isValue || isLeased
 }
 
-// checkReplacements refuses the first replacement, if the rules of version 2 apply.
+// checkReplacements refuses the replacements that the user has not accepted, if the rules of version 2 apply.
 func checkReplacements(w treefile.Tree, have *trees.Tree, changes []tree.Change) error {
 	if !w.Strict {
 		return nil
 	}
-	found := findReplacements(w, have, changes)
-	if found == nil {
+	var problems, flags []string
+	for _, r := range findReplacements(w, have, changes) {
+		if !slices.ContainsFunc(w.Accepted, r.isAcceptedBy) {
+			problems = append(problems, textfile.Quote(r.name)+" "+r.problem())
+			flags = append(flags, r.acceptFlag())
+		}
+	}
+	if problems == nil {
 		return nil
 	}
-	return fmt.Errorf("%s %s\nCheck that it is not broken. If it is right, keep one of the old keys in it for one apply. "+
-		"If it is new, apply it before you remove other files. Nothing was changed",
-		textfile.Quote(found[0].name), found[0].problem())
+	return fmt.Errorf("%s\nNothing was changed. Check that %s is not broken. If it is new, apply it before you remove other files.\n"+
+		"If it is meant to replace those keys, pass this once:\n  %s",
+		strings.Join(problems, "\n"), cmp.Or(term.Mark(len(problems) > 1, "each file"), "it"), strings.Join(flags, " "))
 }
 
 // warnOfReplacements is checkReplacements for version 1 and flags.

@@ -16,7 +16,7 @@ import (
 func WarnOfFiles(w treefile.Tree, have *trees.Tree, changes []tree.Change, prune bool) (warnings []string) {
 	layers := w.AllLayers()
 	for i, layer := range layers {
-		warnings = append(warnings, warnOfBlank(layer)...)
+		warnings = append(warnings, warnOfEmptyFiles(layer)...)
 		if i > 0 {
 			warnings = slices.Concat(warnings, warnOfFolder(layers[0], layer), warnOfRootedFile(layer, layers[:i]))
 		}
@@ -24,28 +24,7 @@ func WarnOfFiles(w treefile.Tree, have *trees.Tree, changes []tree.Change, prune
 	if prune {
 		warnings = append(warnings, warnOfReplacements(w, have, changes)...)
 	}
-	return append(warnings, warnOfLostOverrides(w, have, changes)...)
-}
-
-func warnOfBlank(layer treefile.Tree) (warnings []string) {
-	for _, file := range layer.Blank {
-		warnings = append(warnings, fmt.Sprintf("%s: warning: %s. %s", file, treefile.BlankProblem, refusedByVersion2))
-	}
-	return firstWarnings(warnings)
-}
-
-// WarnOfEmpty warns of the layers without keys. Often the program that should have written one has failed.
-func WarnOfEmpty(w treefile.Tree, changes []tree.Change) (notes []string) {
-	layers := w.AllLayers()
-	if len(layers) == 1 && len(changes) > 0 { // the plan shows it
-		return nil
-	}
-	for _, layer := range layers {
-		if layer.IsSuspiciouslyEmpty() {
-			notes = append(notes, layer.Name+": warning: contains no keys")
-		}
-	}
-	return notes
+	return slices.Concat(warnings, warnOfLostOverrides(w, have, changes), warnOfUnusedAcceptance(w, have, changes))
 }
 
 // firstWarnings shortens a list of warnings of one kind.

@@ -70,25 +70,29 @@ func IsParsed(name string) bool {
 	return !skippedName.MatchString(name)
 }
 
-// inspectParsed finds the blank files and the sections of a directory whose files were parsed.
+// inspectParsed finds the empty files and the sections of a directory whose files were parsed.
 func (t *Tree) inspectParsed(dir string, how tree.Files) error {
 	files, err := listParsed(dir, t.Tree)
 	if err != nil {
 		return err
 	}
 	for _, file := range files {
-		if how == tree.Sections && file.Section != "" {
+		if how != tree.Sections {
+			file.Section = ""
+		}
+		if file.Section != "" {
 			t.Sections = append(t.Sections, file)
 		}
-		if file.Keys != nil {
+		if !mayBeEmpty(slices.Values(file.Keys)) {
 			continue
 		}
 		data, err := textfile.ReadBytes(file.Path, textfile.MaxData)
 		if err != nil {
 			return err
 		}
-		if isBlank(data) {
-			t.Blank = append(t.Blank, file.Path)
+		format, _ := tree.FormatOf(file.Path) // listParsed has checked the name
+		if has := findEmptiness(format, data); has != "" {
+			t.Empty = append(t.Empty, EmptyFile{file.Path, has, file.Section})
 		}
 	}
 	return nil

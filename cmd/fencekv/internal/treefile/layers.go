@@ -138,7 +138,7 @@ func merge(layers []Tree, exclude trees.Patterns) Tree {
 func (w Tree) HasEmptyBase() bool { return w.Layers != nil && w.Layers[0].IsSuspiciouslyEmpty() }
 
 // IsSuspiciouslyEmpty reports whether a layer has no keys, and doesn't say that it is meant so. In version 2, every
-// file without keys does, because a blank one is a mistake.
+// file without keys does, unless it is an EmptyFile, which has its own message.
 func (w Tree) IsSuspiciouslyEmpty() bool {
 	isOnPurpose := w.Strict && w.Format != ""
 	return len(w.Tree) == 0 && !isOnPurpose

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"sync/atomic"
 
@@ -119,12 +120,14 @@ func loadFile(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 		format = tree.JSON // the parser of YAML refuses some of it, such as "\ud83d\ude00"
 	}
 	t.Format, t.Untyped = format, !HasTypes(format)
-	if path != "-" && isBlank(text) { // standard input has its own rules
-		t.Blank = []string{name}
-	}
 	reader := tree.Reader{Document: f.document, Expand: f.expand, Large: f.InParts, MaxEntries: f.MaxEntries(), Progress: progress}
 	if t.Tree, t.Kinds, err = reader.ParseKinds(name, format, text); errors.Is(err, tree.ErrFormat) {
 		err = fmt.Errorf("--format %w, or consul or etcd for an export", err)
+	}
+	if path != "-" && mayBeEmpty(maps.Keys(t.Tree)) { // standard input has its own rules
+		if has := findEmptiness(format, text); has != "" {
+			t.Empty = []EmptyFile{{Path: name, Has: has}}
+		}
 	}
 	read := func(string) (tree.Format, []byte) { return format, text }
 	if f.document == 0 || format != tree.YAML {

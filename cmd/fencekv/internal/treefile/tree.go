@@ -34,7 +34,7 @@ type Tree struct {
 	// These are for the result of Load.
 	Strict     bool // the rules of version 2 apply
 	IsOverride bool
-	Blank      []string     // the parsed files with only white space
+	Empty      []EmptyFile  // those that are no mistakes
 	Sections   []ParsedFile // the files of a directory that are sections
 	Meanings   []OtherMeaning
 	Encrypted  []EncryptedFile
@@ -43,6 +43,8 @@ type Tree struct {
 	Layers  []Tree
 	Owner   map[string]int // the layer of each key
 	Exclude trees.Patterns
+
+	Accepted []Acceptance // see Accept
 
 	// These are for a directory in which each file is a value.
 	Dir   string
@@ -137,7 +139,7 @@ func load(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 		return t, errors.New(t.Wording.Name("from") + " needs an export of Consul or etcd\nCheck the file, or leave the setting out. Nothing was changed")
 	}
 	t.checkKeys(prefix)
-	t.checkBlank()
+	t.checkEmpty()
 	err = errors.Join(t.checkTargetInput(f), t.checkTargets(f))
 	return t, err
 }

@@ -1,0 +1,72 @@
+package plans
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/internal/text/shell"
+)
+
+// rollbackReason matches what the node, the command line and the console put before the reason of a rollback. A
+// key's history has no other sign of one.
+var rollbackReason = regexp.MustCompile(`^rollback (to v|to revision |of revision )\d`)
+
+// isRolledBack reports whether somebody has taken back the write that the plan repeats, with a rollback or by hand.
+func (k keyPast) isRolledBack(prefix prefixPast) bool {
+	planned := k.plannedIndex()
+	if planned < 0 {
+		return false
+	}
+	if k.isBack && k.writes[planned].Revision > prefix.firstChange { // no commit precedes the first values
+		return true
+	}
+	for since := k.writes[:planned]; len(since) > 0; since = since[1:] {
+		if beginsWithUndo(since) { // that has taken back another write
+			since = since[1:]
+		} else if rollbackReason.MatchString(since[0].Reason) {
+			return true
+		}
+	}
+	return false
+}
+
+// refuseHotfixes returns the error that names the hotfixes, and the ways on.
+func (p *Plan) refuseHotfixes(a *cli.App, refused []*hotfix) error {
+	what := "a hotfix"
+	if len(refused) > 1 {
+		what = fmt.Sprintf("the hotfixes of %d keys", len(refused))
+	}
+	lines := []string{"this plan would revert " + what + ". Nothing was changed"}
+	var commands, flags []string
+	for _, h := range refused[:min(len(refused), namedHotfixes)] {
+		lines = append(lines, fmt.Sprintf("  %s: %s", term.Printable(h.key), h.byline()))
+		if h.isRollback { // a command would give the bad value to all instances, without canaries
+			continue
+		}
+		command := a.Flags.Suggest("delete", h.key)
+		if h.version != 0 {
+			command = a.Flags.Suggest("rollback", h.key, cli.VersionName(h.version))
+		}
+		commands = append(commands, "  "+term.Printable(command))
+		flags = append(flags, "--"+ReplaceHotfixFlag+" "+term.Printable(shell.Word(h.key)))
+	}
+	if more := len(refused) - namedHotfixes; more > 0 {
+		lines = append(lines, fmt.Sprintf("  ... and %d more, which fencekv diff --full shows", more))
+	}
+	pass := term.Mark(p.saved != nil, "make a new plan and ") + "pass"
+	if slices.ContainsFunc(refused, func(h *hotfix) bool { return h.isRollback }) {
+		lines = append(lines, "The files have a change that was rolled back, so revert the commit that made it.",
+			"If that change has become safe, "+pass+" --replace-hotfix for each of its keys.")
+	}
+	if commands != nil {
+		lines = slices.Concat(lines,
+			[]string{"To keep a hotfix, put its value into the file, or make the same delete there.", "To end it, roll it back:"}, commands,
+			[]string{"To let the plan replace it, " + pass + ":", "  " + strings.Join(flags, " ")})
+	}
+	return errors.New(strings.Join(lines, "\n"))
+}

@@ -1,0 +1,52 @@
+package treecheck
+
+import (
+	"fmt"
+
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/internal/text/textfile"
+)
+
+// WarnOfEmpty warns of the layers without keys. Often the program that should have written one has failed.
+func WarnOfEmpty(w treefile.Tree, changes []tree.Change) (notes []string) {
+	layers := w.AllLayers()
+	if len(layers) == 1 && len(changes) > 0 { // the plan shows it
+		return nil
+	}
+	for _, layer := range layers {
+		if layer.IsSuspiciouslyEmpty() {
+			notes = append(notes, layer.Name+": warning: contains no keys")
+		}
+	}
+	return notes
+}
+
+func warnOfEmptyFiles(layer treefile.Tree) (warnings []string) {
+	for _, e := range layer.Empty {
+		warning := e.Path + ": warning: " + e.Problem()
+		if !layer.MayBePlaceholder(e) {
+			warning += ". " + refusedByVersion2
+		}
+		warnings = append(warnings, warning)
+	}
+	return firstWarnings(warnings)
+}
+
+// checkPlaceholders refuses an empty file in the source's directory if the deleted keys may have been its own.
+func checkPlaceholders(w treefile.Tree, have *trees.Tree, changes []tree.Change) error {
+	source := w.AllLayers()[0]
+	if !w.Strict || source.Empty == nil {
+		return nil
+	}
+	deleted := groupBySection(w, deletedKeys(changes))
+	for _, e := range source.Empty {
+		if own := deleted[e.Section]; own != nil {
+			return fmt.Errorf("%s has only %s, and the plan deletes keys such as %s\n"+
+				"Restore it, or write a comment into it if it is meant to be empty. Nothing was changed",
+				textfile.Quote(e.Path), e.Has, textfile.Quote(have.Prefix+own[0]))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,44 @@
+//go:build linux
+
+package system
+
+import (
+	"strings"
+	"testing"
+)
+
+// If this fails, the example's workflow can't revert an adopted hotfix, or takes a commit message for more than data.
+func TestCompanyTrailers(t *testing.T) {
+	t.Parallel()
+	needTools(t, "git")
+	r := newRunner(t)
+	r.env = append(r.env, "BASE=pushed", "GIT_CONFIG_GLOBAL=/dev/null")
+	pipeline := "(" + applyStep(t, "stage") + ")\n" + workflowStep(t, "stage", "fencekv diff") + "\n" + applyStep(t, "release")
+	isRefused := func() {
+		t.Helper()
+		if output, err := r.shell(pipeline).CombinedOutput(); err == nil || !strings.Contains(string(output), "would revert a hotfix") {
+			t.Fatalf("got %v, want the refusal of a hotfix:\n%s", err, output)
+		}
+	}
+	r.run(`sed -i 's/^bake:.*/rollout: false/' *.target.yaml
+for target in staging prod; do fencekv apply $target.target.yaml --rollout=false; done
+git init -q; git config user.name test; git config user.email test@example.com
+git add .; git commit -m 'Begin'
+fencekv put cfg/prod/worker/threads 9
+sed -i 's/threads: 2/threads: 9/' config/worker.yaml; git commit -am 'Adopt the hotfix'
+git tag pushed; git revert --no-edit HEAD`)
+	isRefused()
+
+	const text = `$(echo a) "b" * --prune`
+	r.env = append(r.env, "BODY=Revert\r\n\r\nreplace-hotfix: cfg/prod/worker/threads \r\nAccept-File: "+text+"\r\n\r\nMore text")
+	r.run(`git commit --amend --cleanup=verbatim -m "$BODY"; git commit --allow-empty -m 'A later commit of the push'`)
+	if output := r.run(pipeline); !strings.Contains(output, "--accept-file names "+text+",") {
+		t.Errorf("the trailer has not arrived as one value:\n%s", output)
+	}
+	if got := r.run("fencekv get cfg/prod/worker/threads"); got != "2" {
+		t.Errorf("threads is %s after the revert, want 2", got)
+	}
+
+	r.run("fencekv put cfg/prod/worker/threads 7; git tag -f pushed; git commit --allow-empty -m 'The next push'")
+	isRefused()
+}
