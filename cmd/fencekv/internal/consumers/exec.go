@@ -38,6 +38,8 @@ type execConfig struct {
 	healthyAfter time.Duration
 	check        follow.Check // succeeds when the command is healthy, after healthyAfter
 	checkTimeout time.Duration
+	readyAddress string        // of the readiness endpoint; empty without one
+	drainTime    time.Duration // 0 without the endpoint
 }
 
 func ExecCommand(a *cli.App) *cobra.Command {
@@ -60,6 +62,10 @@ failed, 126 the command cannot run, 127 no such command.
 breaks it without ending it. It only reports, and restarts nothing. A URL for
 --health or --check must respond with 2xx. Anything else is run by sh, with the
 command's variables.
+
+--ready-listen serves /readyz for a load balancer or a readiness probe. It fails
+for the time of --drain before a restart, and until the new process has passed
+--check or --healthy-after. A failure of --health doesn't make it fail.
 
 With --signal, a change sends that signal to the command and its children
 instead of restarting it, at all instances at once. Its environment stays as it
@@ -117,6 +123,8 @@ process ID. See docs/configure/exec-render.md for signals, turns and --cache.`,
 	cmd.Flags().DurationVar(&cfg.healthyAfter, "healthy-after", 10*time.Second, "a restarted command is healthy if it still runs after this time")
 	cmd.Flags().StringVar((*string)(&cfg.check), "check", "", "a restarted command is healthy as soon as this `URL` or command succeeds; it is tried every second, after --healthy-after if you give that")
 	cmd.Flags().DurationVar(&cfg.checkTimeout, "check-timeout", time.Minute, "time that --check has to succeed")
+	cmd.Flags().StringVar(&cfg.readyAddress, "ready-listen", "", "with --watch, serve /readyz at this `address`, such as :8081, and drain before each restart")
+	cmd.Flags().DurationVar(&cfg.drainTime, "drain", 10*time.Second, "with --ready-listen, time for a load balancer to notice that /readyz fails, or passes again")
 	cli.Protects(cmd.Flags(), "check", "nothing checks whether a restarted command works")
 	cli.Protects(cmd.Flags(), "exclude", "it leaves out no key")
 	cmd.MarkFlagsMutuallyExclusive("pristine", "keep-credential")
@@ -139,6 +147,9 @@ func (c *execConfig) complete(cmd *cobra.Command) error {
 	if err := c.completeSignal(cmd); err != nil {
 		return err
 	}
+	if err := c.completeReadiness(cmd); err != nil {
+		return err
+	}
 	return c.ConsumerFlags.Complete()
 }
 
@@ -149,7 +160,7 @@ func (c *execConfig) completeSignal(cmd *cobra.Command) error {
 	if !c.Watch {
 		return errors.New("--signal needs --watch")
 	}
-	for _, flag := range []string{"check", "max-parallel"} {
+	for _, flag := range []string{"check", "max-parallel", "ready-listen", "drain"} {
 		if cmd.Flag(flag).Changed {
 			return fmt.Errorf("--%s is only for restarts, so it can't be combined with --signal", flag)
 		}
@@ -166,6 +177,7 @@ type executor struct {
 	cfg     *execConfig
 	path    string
 	secrets *masking.Values
+	ready   readiness
 }
 
 var errInterrupted = errors.New("interrupted before the command started")
@@ -182,6 +194,13 @@ func runExec(ctx context.Context, a *cli.App, cfg *execConfig) (int, error) {
 		return proc.CannotRun(err), err
 	}
 	x := &executor{app: a, cfg: cfg, path: path, secrets: masking.New(c.Client)}
+	if cfg.readyAddress != "" {
+		stop, err := x.ready.listen(cfg.readyAddress)
+		if err != nil {
+			return proc.ExitFailed, err
+		}
+		defer stop()
+	}
 	if cfg.Watch {
 		return x.rollOut(ctx, c)
 	}

@@ -43,6 +43,10 @@ type rollout struct {
 
 	checked atomic.Pointer[configuration] // running, for the goroutine of --health
 
+	drain      drain
+	warmUp     healthCheck // says when a process without a trial is ready
+	turnIsUsed bool        // a trial has passed in this turn, so further changes need another one
+
 	life      life
 	restarted bool // the command was restarted for a change
 }
@@ -64,7 +68,7 @@ func (c *configuration) same(other *configuration) bool {
 
 // rollOut runs the command until it ends. The exit code is valid even with an error.
 func (x *executor) rollOut(ctx context.Context, c *cli.Caller) (int, error) {
-	r := &rollout{executor: x, checkFlaw: x.findCheckFlaw()}
+	r := &rollout{executor: x, checkFlaw: x.findCheckFlaw(), drain: drain{endpoint: &x.ready, delay: x.cfg.drainTime}}
 	x.cfg.PrepareHealthCheck(x.app, x.secrets, func() []string { return r.checked.Load().env })
 	r.reporter = x.cfg.NewReporter(x.app, c, filepath.Base(x.path))
 	defer r.reporter.Close()
@@ -90,6 +94,7 @@ func (x *executor) rollOut(ctx context.Context, c *cli.Caller) (int, error) {
 	r.consumer = newConsumer(ctx, x.app, c, &x.cfg.ConsumerFlags, r.newest.tree, filepath.Base(x.path), x.cfg.MaxParallel)
 	defer r.turns.close()
 	defer func() { r.health.stop() }()
+	defer r.warmUp.stop()
 	defer cancel()
 	code, err := r.supervise(ctx)
 	r.reportEnd(code, err)
@@ -166,7 +171,10 @@ func (r *rollout) facts() execFacts {
 	return f
 }
 
-func (r *rollout) prepare(context.Context) step {
+func (r *rollout) prepare(ctx context.Context) step {
+	if r.turnIsUsed {
+		r.offerTurn()
+	}
 	switch r.facts().situation() {
 	case finished:
 		return step{over: true}
@@ -177,24 +185,33 @@ func (r *rollout) prepare(context.Context) step {
 	case onHold:
 	case upToDate:
 		r.refused = ""
-		r.turns.giveBack()
+		r.cancelDrain("the command keeps its values")
+		r.offerTurn()
 	case keepingOld:
+		r.cancelDrain("the command keeps its values")
 		r.warnOthers() // the turn may have come after the refusal
-		return step{yields: r.hasWorked && len(r.seen.Held) > 0}
+		return step{yields: r.hasWorked && len(r.seen.Held) > 0 && !r.drainHoldsTurn()}
 	case outdated:
-		return r.prepareChange()
+		return r.prepareChange(ctx)
 	}
 	return step{}
 }
 
-func (r *rollout) prepareChange() step {
-	restarts := r.cfg.signal == 0
-	if restarts && r.missing() {
-		r.turns.giveBack()
+func (r *rollout) prepareChange(ctx context.Context) step {
+	switch {
+	case r.cfg.signal != 0:
+		return step{change: true}
+	case r.turnIsUsed:
+		return step{}
+	case r.missing():
+		r.cancelDrain("the program is missing")
+		r.offerTurn()
 		r.settle.Again()
 		return step{}
+	case r.turns.mine() && !r.advanceDrain(ctx):
+		return step{}
 	}
-	return step{change: true, inTurn: restarts}
+	return step{change: true, inTurn: true}
 }
 
 func (r *rollout) apply(context.Context) error {
@@ -207,6 +224,9 @@ func (r *rollout) apply(context.Context) error {
 }
 
 func (r *rollout) idle() []event {
+	if !r.turns.mine() { // another instance may be leaving by now
+		r.cancelDrain("the instance has lost its turn")
+	}
 	r.report()
 	return []event{
 		on(r.WhenEnded(), func(struct{}) {}),
@@ -215,6 +235,9 @@ func (r *rollout) idle() []event {
 		on(r.signaled, func(time.Time) { r.signaled = nil }),
 		on(r.health.result, r.endTrial),
 		on(r.staysUp, func(time.Time) { r.hasWorked = true }),
+		on(r.warmUp.result, r.endWarmUp),
+		on(r.drain.noticed, r.drain.notice),
+		on(r.whenDrainLosesTurn(), func(struct{}) {}),
 	}
 }
 
@@ -234,7 +257,8 @@ func (r *rollout) endTrial(failure error) {
 	if r.failure = failure; failure == nil && !r.Over() {
 		r.worked, r.hasWorked = r.running, true
 		r.save(r.worked.tree)
-		r.turns.giveBack() // even if there are newer values, so that everybody gets a turn
+		r.markUp()
+		r.turnIsUsed = true // even if there are newer values, so that everybody gets a turn
 	}
 }
 
@@ -360,11 +384,18 @@ func (r *rollout) restart(c *configuration) (err error) {
 	} else if err == nil && !r.hasWorked {
 		r.staysUp = time.After(r.cfg.healthyAfter)
 	}
+	if err == nil && !r.onTrial() && r.cfg.readyAddress != "" {
+		r.secrets.Add(c.tree)
+		r.warmUp = r.checkHealth(context.Background(), c.env)
+	}
 	return err
 }
 
 // stop ends the command and its children.
 func (r *rollout) stop() {
+	r.drain.setUp(false)
+	r.drain.stopLeaving()
+	r.warmUp.stop()
 	r.health.stop()
 	r.failure, r.staysUp = nil, nil
 	if r.Process == nil {
@@ -377,6 +408,7 @@ func (r *rollout) stop() {
 // finish ends the supervision of a command that has exited for good. If it was asked to, the processes
 // that it has left get --kill-after to follow.
 func (r *rollout) finish() {
+	r.drain.setUp(false)
 	if r.life.state == serving {
 		r.Close()
 		return
@@ -404,6 +436,8 @@ func (r *rollout) awaitGone() {
 func (r *rollout) forward(s proc.Signal) {
 	r.life.noteSignal(s, r.cfg.killAfter)
 	if r.life.state == ending {
+		r.drain.setUp(false)
+		r.drain.enter(notDraining)
 		r.turns.giveBack()
 		r.reporter.Stopping() // a drain is no sickness
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,6 +23,8 @@ type healthFlags struct {
 	target Check // empty without a check
 	within time.Duration
 	check  func(context.Context) error // from PrepareHealthCheck; nil without a check
+
+	failures atomic.Int64 // of the check, since its last pass
 }
 
 func (h *healthFlags) define(cmd *cobra.Command) {
@@ -52,6 +55,9 @@ func (h *healthFlags) complete(watch bool) error {
 // HasHealthCheck reports whether the consumer has --health.
 func (f *ConsumerFlags) HasHealthCheck() bool { return f.health.target != "" }
 
+// KeepsFailingHealth reports whether the last three runs of --health have failed.
+func (f *ConsumerFlags) KeepsFailingHealth() bool { return f.health.failures.Load() >= 3 }
+
 // PrepareHealthCheck makes the check of --health for NewReporter. The check logs when its result changes. If it is a
 // command, it gets the variables of env, which is called from another goroutine, and its output is shown without values.
 func (f *ConsumerFlags) PrepareHealthCheck(a *cli.App, secrets *masking.Values, env func() []string) {
@@ -63,8 +69,15 @@ func (f *ConsumerFlags) PrepareHealthCheck(a *cli.App, secrets *masking.Values, 
 	var logged []string // the causes since the last pass; calls never overlap
 	h.check = func(ctx context.Context) error {
 		err := h.probe(ctx, a, env(), secrets)
+		if errors.Is(ctx.Err(), context.Canceled) { // a change or a shutdown has begun
+			return err
+		}
+		if err == nil {
+			h.failures.Store(0)
+		} else {
+			h.failures.Add(1)
+		}
 		switch {
-		case errors.Is(ctx.Err(), context.Canceled): // a change or a shutdown has begun
 		case err == nil && logged != nil:
 			cli.Notef(a, "fencekv: --health passes\n")
 			logged = nil

@@ -3,6 +3,7 @@ package follow
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"iter"
 
 	"github.com/fencekv/fencekv/client"
@@ -34,4 +35,25 @@ func (f *ConsumerFlags) follow(ctx context.Context, c *cli.Caller, last *client.
 	return c.NewGate(f.Prefix, f.reporter).WithCanaries().Follow(ctx, func(ctx context.Context) iter.Seq2[*client.Tree, error] {
 		return f.Prefix.follow(ctx, c.Client, last)
 	})
+}
+
+// HasWorkingInstances reports whether at least count consumers with the same last prefix have been healthy, and are
+// not sick now. That includes this one. Consumers with another last prefix don't take turns with it.
+func (f *ConsumerFlags) HasWorkingInstances(ctx context.Context, c *cli.Caller, count int) (bool, error) {
+	const pageSize = 50 // each instance of a large fleet asks, and the first few reports usually decide
+	working := 0
+	for key, err := range c.All(ctx, wire.RolloutPrefix+f.Prefix.Top()+wire.ConsumerInfix, client.Values(), client.Limit(pageSize)) {
+		if err != nil {
+			return false, err
+		}
+		var report wire.ConsumerReport
+		value, _ := key.Bytes() // without a value, it is no report
+		if json.Unmarshal(value, &report) == nil && report.Running > 0 && !report.Sick {
+			working++
+		}
+		if working >= count {
+			return true, nil
+		}
+	}
+	return false, nil
 }

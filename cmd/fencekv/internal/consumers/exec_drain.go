@@ -1,0 +1,132 @@
+package consumers
+
+import (
+	"context"
+	"time"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+)
+
+// drain takes an instance out of its load balancer for a restart, and puts it back. Both happen within one turn, so
+// that the next instance leaves only when this one gets requests again. Only one goroutine may use it.
+type drain struct {
+	endpoint *readiness
+	delay    time.Duration // that a load balancer needs to notice a change of the endpoint
+
+	phase   drainPhase
+	isUp    bool             // the command has finished starting, and nobody has asked it to end
+	noticed <-chan time.Time // fires when the last change of the endpoint is delay old; nil afterwards
+}
+
+type drainPhase int
+
+const (
+	notDraining drainPhase = iota
+	leaving                // the endpoint fails, and the old process still serves
+	returning              // the load balancer has yet to see the endpoint pass again
+)
+
+func (d *drain) enter(phase drainPhase) {
+	d.phase = phase
+	d.publish()
+}
+
+func (d *drain) setUp(isUp bool) {
+	d.isUp = isUp
+	d.publish()
+}
+
+func (d *drain) publish() {
+	passes := d.isUp && d.phase != leaving
+	if d.endpoint.passes.Swap(passes) != passes {
+		d.noticed = time.After(d.delay)
+	}
+}
+
+// notice handles the timer noticed.
+func (d *drain) notice(time.Time) {
+	d.noticed = nil
+	if d.phase == returning && d.isUp {
+		d.phase = notDraining
+	}
+}
+
+// stopLeaving lets the endpoint pass as soon as the command is up.
+func (d *drain) stopLeaving() {
+	if d.phase == leaving {
+		d.enter(returning)
+	}
+}
+
+// advanceDrain begins a drain if one is due, and reports whether the command may stop now. The instance must have
+// its turn. Rollouts hear nothing of a drain, because a crash with the old values says nothing about the new ones.
+func (r *rollout) advanceDrain(ctx context.Context) (mayStop bool) {
+	if r.drain.delay == 0 {
+		return true
+	}
+	if r.drain.phase != leaving {
+		if reason := r.reasonNotToDrain(ctx); reason != "" {
+			cli.Notef(r.app, "fencekv: the command restarts without a drain, because %s\n", reason)
+			r.drain.enter(notDraining)
+			return true
+		}
+		if r.drain.isUp {
+			cli.Notef(r.app, "fencekv: draining for %s before the command restarts\n", r.drain.delay)
+		}
+		r.drain.enter(leaving)
+	}
+	return !r.drain.isUp || r.drain.noticed == nil
+}
+
+// reasonNotToDrain returns why a drain would only make an outage longer, or "".
+func (r *rollout) reasonNotToDrain(ctx context.Context) string {
+	if r.cfg.KeepsFailingHealth() {
+		return "it fails --health, and the change may correct that"
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // signals wait meanwhile
+	defer cancel()
+	// If the store doesn't say, the user's choice stands.
+	if enough, err := r.cfg.HasWorkingInstances(ctx, r.turns.client, r.cfg.MaxParallel+1); err == nil && !enough {
+		return "too few other instances are healthy to take its requests"
+	}
+	return ""
+}
+
+// cancelDrain gives requests to the old process again, if it was being drained.
+func (r *rollout) cancelDrain(reason string) {
+	if r.drain.phase == leaving {
+		cli.Notef(r.app, "fencekv: the drain ends without a restart, because %s\n", reason)
+	}
+	r.drain.stopLeaving()
+}
+
+// drainHoldsTurn reports whether the next instance must wait until this one gets requests again.
+func (r *rollout) drainHoldsTurn() bool { return r.drain.phase != notDraining && r.turns.mine() }
+
+// offerTurn gives the turn back, unless the drain still needs it. In that case, call it again after the next event.
+func (r *rollout) offerTurn() {
+	if !r.drainHoldsTurn() {
+		r.turns.giveBack()
+		r.turnIsUsed = false
+	}
+}
+
+// whenDrainLosesTurn returns nil unless the instance is leaving.
+func (r *rollout) whenDrainLosesTurn() <-chan struct{} {
+	if r.drain.phase != leaving || r.turns.lease == nil {
+		return nil
+	}
+	return r.turns.lease.Context().Done()
+}
+
+// endWarmUp takes the result of the check of a process whose values have worked before. Even a failure makes it
+// ready. Otherwise changes during the outage of a database would take out one instance after another.
+func (r *rollout) endWarmUp(failure error) {
+	r.warmUp.stop()
+	if failure != nil {
+		cli.Notef(r.app, "fencekv: warning: the command counts as ready only because its values have worked before: %v\n", r.secrets.ForLog(failure))
+	}
+	r.markUp()
+}
+
+func (r *rollout) markUp() { r.drain.setUp(r.life.state != ending && !r.Over()) }
