@@ -1,7 +1,7 @@
 # The pipeline in GitHub Actions. Its commands are tested, but this file has not run on GitHub.
 #
-# - Runners need bash, Git, fencekv, FENCEKV_ADDR and FENCEKV_CACERT. Use a fresh one for each job, because a
-#   pull request can run anything on it.
+# - Runners need bash, Git, fencekv, FENCEKV_ADDR and FENCEKV_CACERT. Use a fresh one for each job,
+#   because a pull request can run anything on it.
 # - Keep FENCEKV_STAGE and FENCEKV_RELEASE in their environments, and allow only main to use those.
 # - Let the environment production require an approval.
 # - Keep each rollout in a separate step that begins with exec. Cancel signals only the step's shell,

@@ -18,6 +18,7 @@ fi
 # It reads all lines, because a squash merge moves trailers into the middle of its message.
 shopt -s nocasematch
 while read -r name value; do
+  [[ -n $value ]] || continue # as a commit template leaves it
   case $name in
     Replace-Hotfix:) set -- "$@" "--replace-hotfix=$value" ;;
     Accept-File:) set -- "$@" "--accept-file=$value" ;;

@@ -30,7 +30,7 @@ git tag pushed; git revert --no-edit HEAD`)
 	isRefused()
 
 	const text = `$(echo a) "b" * --prune`
-	r.env = append(r.env, "BODY=Revert\r\n\r\nreplace-hotfix: cfg/prod/worker/threads \r\nAccept-File: "+text+"\r\n\r\nMore text")
+	r.env = append(r.env, "BODY=Revert\r\n\r\nreplace-hotfix: cfg/prod/worker/threads \r\nAccept-File: "+text+"\r\nAccept-File:\r\n\r\nMore text")
 	r.run(`git commit --amend --cleanup=verbatim -m "$BODY"; git commit --allow-empty -m 'A later commit of the push'`)
 	if output := r.run(pipeline); !strings.Contains(output, "--accept-file names "+text+",") {
 		t.Errorf("the trailer has not arrived as one value:\n%s", output)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
@@ -14,7 +15,7 @@ import (
 
 // rollbackReason matches what the node, the command line and the console put before the reason of a rollback. A
 // key's history has no other sign of one.
-var rollbackReason = regexp.MustCompile(`^rollback (to v|to revision |of revision )\d`)
+var rollbackReason = regexp.MustCompile(`^rollback (to v|to revision |of revision )(\d+)( and \d+ more)?(:|$)`)
 
 // isRolledBack reports whether somebody has taken back the write that the plan repeats, with a rollback or by hand.
 func (k keyPast) isRolledBack(prefix prefixPast) bool {
@@ -28,11 +29,31 @@ func (k keyPast) isRolledBack(prefix prefixPast) bool {
 	for since := k.writes[:planned]; len(since) > 0; since = since[1:] {
 		if beginsWithUndo(since) { // that has taken back another write
 			since = since[1:]
-		} else if rollbackReason.MatchString(since[0].Reason) {
+		} else if since[0].rollsBack(k.writes[planned]) {
 			return true
 		}
 	}
 	return false
+}
+
+// rollsBack reports whether w is a rollback that takes an earlier write back, and not only a hotfix after it.
+func (w keyWrite) rollsBack(earlier keyWrite) bool {
+	found := rollbackReason.FindStringSubmatch(w.Reason)
+	if found == nil {
+		return false
+	}
+	number, err := strconv.ParseUint(found[2], 10, 64)
+	switch {
+	case err != nil:
+		return false
+	case w.Version == earlier.Version+1: // whatever the number, because a change in parts has several revisions
+		return true
+	case found[1] == "to v":
+		return number < earlier.Version
+	case found[1] == "to revision ":
+		return number < earlier.Revision
+	}
+	return number <= earlier.Revision
 }
 
 // refuseHotfixes returns the error that names the hotfixes, and the ways on.
@@ -44,7 +65,7 @@ func (p *Plan) refuseHotfixes(a *cli.App, refused []*hotfix) error {
 	lines := []string{"this plan would revert " + what + ". Nothing was changed"}
 	var commands, flags []string
 	for _, h := range refused[:min(len(refused), namedHotfixes)] {
-		lines = append(lines, fmt.Sprintf("  %s: %s", term.Printable(h.key), h.byline()))
+		lines = append(lines, fmt.Sprintf("  %s: %s%s", term.Printable(h.key), h.byline(), term.Mark(h.isRollback, " (rolled back)")))
 		if h.isRollback { // a command would give the bad value to all instances, without canaries
 			continue
 		}
@@ -60,12 +81,13 @@ func (p *Plan) refuseHotfixes(a *cli.App, refused []*hotfix) error {
 	}
 	pass := term.Mark(p.saved != nil, "make a new plan and ") + "pass"
 	if slices.ContainsFunc(refused, func(h *hotfix) bool { return h.isRollback }) {
-		lines = append(lines, "The files have a change that was rolled back, so revert the commit that made it.",
-			"If that change has become safe, "+pass+" --replace-hotfix for each of its keys.")
+		lines = append(lines, "After a rollback, revert the commits that it took back, until the files have the stored values.",
+			"If their change has become safe, "+pass+" --replace-hotfix for each of its keys.")
 	}
+	lines = append(lines, "To keep a hotfix, put its value into the file, or make the same delete there.")
 	if commands != nil {
 		lines = slices.Concat(lines,
-			[]string{"To keep a hotfix, put its value into the file, or make the same delete there.", "To end it, roll it back:"}, commands,
+			[]string{"To end it at once, without canaries, roll it back:"}, commands,
 			[]string{"To let the plan replace it, " + pass + ":", "  " + strings.Join(flags, " ")})
 	}
 	return errors.New(strings.Join(lines, "\n"))

@@ -23,15 +23,33 @@ func authorOf(principal string, person wire.Person) author {
 	return author{principal: cmp.Or(principal, wire.Anonymous)}
 }
 
+// minPipelineChanges tells a pipeline from on-call, whose few tries can be most of the changes of a young prefix.
+const minPipelineChanges = 5
+
+// findPipeline returns the principal that usually applies the target, or in doubt nobody.
+func findPipeline(newest *client.Changes) author {
+	marked := slices.DeleteFunc(slices.Clone(newest.Changes), func(c wire.TreeChange) bool { return !isMarked(c.RequestID) })
+	usual, _ := usualAuthor(marked)
+	pipeline := author{principal: usual}
+	own := 0
+	for _, change := range marked {
+		if authorOf(change.Author, change.Person) == pipeline {
+			own++
+		}
+	}
+	if own < min(len(marked), minPipelineChanges) {
+		return author{}
+	}
+	return pipeline
+}
+
 // findApplier returns who will apply the plan. That is the caller, unless it may only review. Then it is probably the
-// usual author, whose reverts need no warning. That guess also serves if the node doesn't name the caller.
-func (p *Plan) findApplier(ctx context.Context, newest *client.Changes) author {
+// pipeline, whose reverts need no warning. That guess also serves if the node doesn't name the caller.
+func (p *Plan) findApplier(ctx context.Context, pipeline author) author {
 	if caller, err := p.client.Whoami(ctx); err == nil && mayWrite(caller, p.Have.Prefix) {
 		return authorOf(caller.Name, caller.Person)
 	}
-	marked := slices.DeleteFunc(slices.Clone(newest.Changes), func(c wire.TreeChange) bool { return !isMarked(c.RequestID) })
-	usual, _ := usualAuthor(marked)
-	return author{principal: usual}
+	return pipeline
 }
 
 func mayWrite(caller *wire.Caller, prefix string) bool {
@@ -61,11 +79,14 @@ func judgeMarked(k keyPast, last *keyWrite, prefix prefixPast) (verdict, keyWrit
 	earlier, hasOwn := k.beforeOtherAuthor(last)
 	// An administrator often stores the first values, and to delete one of those is routine.
 	wasAdded := !hasOwn && k.isComplete && last.Revision > prefix.firstChange
+	isCut := !hasOwn && !k.isComplete
 	switch {
 	case slices.ContainsFunc(earlier, func(w keyWrite) bool { return w.isPlanned }), k.deletes && wasAdded:
 		return revertsOtherAuthor, *last
 	case k.isPassword && !k.deletes && len(earlier) > 0: // its values are not read, so the plan may return to one
 		return changesPassword, *last
+	case isCut && authorOf(last.Author, last.Person) != prefix.pipeline: // a pipeline fills the history of any busy key
+		return lacksHistory, *last
 	}
 	return noHotfix, keyWrite{}
 }

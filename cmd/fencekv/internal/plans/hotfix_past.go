@@ -33,7 +33,8 @@ func (p *Plan) findHotfixes(ctx context.Context) (*hotfixReport, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.applier = p.findApplier(ctx, newest)
+	pipeline := findPipeline(newest)
+	r.applier = p.findApplier(ctx, pipeline)
 	changes := r.findDoubtful(newest)
 	pasts, err := r.readKeys(ctx, changes)
 	if err != nil {
@@ -43,6 +44,7 @@ func (p *Plan) findHotfixes(ctx context.Context) (*hotfixReport, error) {
 	if err != nil {
 		return nil, err
 	}
+	prefix.pipeline = pipeline
 	report := &hotfixReport{revision: newest.StoreRevision}
 	for i, c := range changes {
 		verdict, write := judgeHotfix(pasts[i], prefix)

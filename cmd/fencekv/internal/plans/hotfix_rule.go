@@ -48,11 +48,13 @@ type keyWrite struct {
 	isByOther bool // its author is not who applies the plan
 }
 
-// prefixPast has the revisions of some events under a prefix. Each is 0 if none is known.
+// prefixPast has the facts about a prefix. The revision of an event is 0 if none is known.
 type prefixPast struct {
 	firstChange uint64
 	firstMark   uint64
 	restore     uint64
+
+	pipeline author // see findPipeline
 }
 
 // judgeHotfix returns the verdict on a key, and the write that it is about. A plan reverts a hotfix if:

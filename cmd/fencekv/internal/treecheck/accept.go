@@ -50,7 +50,7 @@ func warnOfUnusedAcceptance(w treefile.Tree, have *trees.Tree, changes []tree.Ch
 	found := findReplacements(w, have, changes)
 	for _, a := range w.Accepted {
 		if !slices.ContainsFunc(found, func(r replacement) bool { return r.isAcceptedBy(a) }) {
-			warnings = append(warnings, fmt.Sprintf("warning: --%s names %s, but this plan doesn't need that", treefile.AcceptFlag, a.Given))
+			warnings = append(warnings, fmt.Sprintf("warning: --%s names %s, but this plan doesn't need that", treefile.AcceptFlag, term.Printable(a.Given)))
 		}
 	}
 	return warnings

@@ -142,18 +142,24 @@ func checkReplacements(w treefile.Tree, have *trees.Tree, changes []tree.Change)
 		return nil
 	}
 	var problems, flags []string
+	var ifNew string
 	for _, r := range findReplacements(w, have, changes) {
 		if !slices.ContainsFunc(w.Accepted, r.isAcceptedBy) {
 			problems = append(problems, textfile.Quote(r.name)+" "+r.problem())
 			flags = append(flags, r.acceptFlag())
+			if w.AllLayers()[0].Format == "" { // a directory
+				ifNew = " If it is new, apply it before you remove other files."
+			}
 		}
 	}
 	if problems == nil {
 		return nil
 	}
-	return fmt.Errorf("%s\nNothing was changed. Check that %s is not broken. If it is new, apply it before you remove other files.\n"+
+	subject := cmp.Or(term.Mark(len(problems) > 1, "each file"), "it")
+	problems = append(problems, warnOfUnusedAcceptance(w, have, changes)...)
+	return fmt.Errorf("%s\nNothing was changed. Check that %s is not broken.%s\n"+
 		"If it is meant to replace those keys, pass this once:\n  %s",
-		strings.Join(problems, "\n"), cmp.Or(term.Mark(len(problems) > 1, "each file"), "it"), strings.Join(flags, " "))
+		strings.Join(problems, "\n"), subject, ifNew, strings.Join(flags, " "))
 }
 
 // warnOfReplacements is checkReplacements for version 1 and flags.

@@ -34,6 +34,20 @@ func warnOfEmptyFiles(layer treefile.Tree) (warnings []string) {
 	return firstWarnings(warnings)
 }
 
+// warnOfKeylessSource warns if a source that is empty on purpose leaves only the keys of its overrides. A generator
+// that dies after its header looks the same. Version 1 refuses this.
+func warnOfKeylessSource(w treefile.Tree, have *trees.Tree, changes []tree.Change) []string {
+	if w.Layers == nil || w.HasEmptyBase() {
+		return nil
+	}
+	source, deleted := w.Layers[0], deletedKeys(changes)
+	if len(source.Tree) > 0 || deleted == nil {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s: warning: has no keys, and the plan deletes %d, such as %s. Check that it is not broken",
+		source.Name, len(deleted), textfile.Quote(have.Prefix+deleted[0]))}
+}
+
 // checkPlaceholders refuses an empty file in the source's directory if the deleted keys may have been its own.
 func checkPlaceholders(w treefile.Tree, have *trees.Tree, changes []tree.Change) error {
 	source := w.AllLayers()[0]

@@ -22,7 +22,7 @@ func WarnOfFiles(w treefile.Tree, have *trees.Tree, changes []tree.Change, prune
 		}
 	}
 	if prune {
-		warnings = append(warnings, warnOfReplacements(w, have, changes)...)
+		warnings = slices.Concat(warnings, warnOfKeylessSource(w, have, changes), warnOfReplacements(w, have, changes))
 	}
 	return slices.Concat(warnings, warnOfLostOverrides(w, have, changes), warnOfUnusedAcceptance(w, have, changes))
 }
