@@ -2,6 +2,7 @@ package storage
 
 import (
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -14,6 +15,13 @@ const (
 	recentBytes   = 16 << 20
 )
 
+// Entries are read within moments, so a burst of large ones need not stay (make bench NAME=footprint). Beyond
+// lastingBytes, they expire after one to two times recentTime. That is before a calm node shrinks its heap.
+const (
+	lastingBytes = 2 << 20
+	recentTime   = 4 * time.Second
+)
+
 // recentLog is a raft.LogStore that keeps the newest entries in memory. A leader reads each entry
 // again for every follower, and every node reads it to apply it. An entry is kept only when it is
 // on disk. A deletion clears them all.
@@ -24,6 +32,8 @@ type recentLog struct {
 	ring   [recentEntries]raft.Log // by index modulo its length; index 0 is none
 	bytes  int                     // of the data in ring
 	oldest uint64                  // no lower index is in ring
+	newest uint64                  // index of the entry that was stored last
+	expiry *time.Timer             // nil unless entries wait to expire
 	most   int                     // bytes; set by the first write
 	replay replayCache
 }
@@ -57,11 +67,34 @@ func (l *recentLog) StoreLogs(logs []*raft.Log) error {
 	for _, log := range logs {
 		l.setSlot(log.Index, *log)
 		l.oldest = max(l.oldest, log.Index+1-min(log.Index, recentEntries))
-		for ; l.bytes > l.most; l.oldest++ {
-			l.setSlot(l.oldest, raft.Log{})
-		}
+		l.newest = log.Index
+		l.shrink(l.most, log.Index+1)
 	}
+	l.scheduleExpiry()
 	return nil
+}
+
+// scheduleExpiry lets the present entries expire. The newest one stays, because an idle leader keeps
+// reading it. Callers hold mu.
+func (l *recentLog) scheduleExpiry() {
+	if l.expiry != nil || l.bytes <= lastingBytes || l.oldest >= l.newest {
+		return
+	}
+	end := l.newest + 1
+	l.expiry = time.AfterFunc(recentTime, func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.shrink(lastingBytes, min(end, l.newest))
+		l.expiry = nil
+		l.scheduleExpiry()
+	})
+}
+
+// shrink drops the oldest entries below the index end, until at most so many bytes are left.
+func (l *recentLog) shrink(bytes int, end uint64) {
+	for ; l.bytes > bytes && l.oldest < end; l.oldest++ {
+		l.setSlot(l.oldest, raft.Log{})
+	}
 }
 
 func (l *recentLog) setSlot(index uint64, log raft.Log) {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
@@ -84,4 +86,51 @@ func TestRecentLog(t *testing.T) {
 		t.Fatalf("store on a full disk: %v", err)
 	}
 	agree("not stored", recentEntries+6, 1)
+}
+
+// If this fails, a node keeps the entries of a bulk load in memory, or reads fresh ones from the disk.
+func TestRecentEntriesExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		inner := &countedLog{InmemStore: raft.NewInmemStore()}
+		log := &recentLog{LogStore: inner}
+		store := func(first, last uint64, size int) {
+			for index := first; index <= last; index++ {
+				if err := log.StoreLog(&raft.Log{Index: index, Data: make([]byte, size)}); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		inMemoryAfter := func(wait time.Duration, want ...uint64) {
+			t.Helper()
+			time.Sleep(wait)
+			synctest.Wait()
+			var got []uint64
+			for index := range uint64(10) {
+				if before := inner.reads; log.GetLog(index, new(raft.Log)) == nil && inner.reads == before {
+					got = append(got, index)
+				}
+			}
+			if diff := cmp.Diff(want, got); diff != "" {
+				t.Errorf("entries in memory (-want +got):\n%s", diff)
+			}
+		}
+
+		store(1, 3, lastingBytes/2)
+		inMemoryAfter(recentTime-time.Second, 1, 2, 3)
+		store(4, 7, lastingBytes/2)
+		inMemoryAfter(time.Second, 4, 5, 6, 7)
+		inMemoryAfter(recentTime, 6, 7)
+		inMemoryAfter(time.Hour, 6, 7)
+
+		store(8, 8, 2*lastingBytes)
+		inMemoryAfter(time.Hour, 8)
+
+		// A new leader replaces entries that are about to expire.
+		store(9, 9, 1)
+		if err := log.DeleteRange(5, 9); err != nil {
+			t.Fatal(err)
+		}
+		store(5, 6, 2*lastingBytes)
+		inMemoryAfter(time.Hour, 6)
+	})
 }
