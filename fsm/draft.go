@@ -104,7 +104,7 @@ func (d *draft) setEntry(e *Entry) {
 	if d.s.setEntry(e) {
 		d.updateIdleFences(e.Key)
 	}
-	d.changes = append(d.changes, Change{e.Key, e.Now})
+	d.changes = append(d.changes, d.s.entries.changeOf(e))
 }
 
 // setFence replaces the fence of a resource.

@@ -46,6 +46,24 @@ func (x *existingKeys) replace(e *Entry) *Entry {
 	return old.entry(e.Key)
 }
 
+// changeOf returns the change that has just stored e. A node keeps its recent changes for watches. If they
+// shared nothing with the packed entries, a bulk load would be in memory twice (make bench NAME=footprint).
+func (x *existingKeys) changeOf(e *Entry) Change {
+	own := Change{e.Key, e.Now}
+	// Later versions are packed with earlier ones, which must leave memory when they are dropped or erased.
+	isNew := e.Now.Version == 1 && len(e.Earlier) == 0
+	if !isNew || !packing.Applies(x.Len()) {
+		return own
+	}
+	item := x.find(e.Key)
+	if item == nil || !item.value.isWorthSharing(e.Now) {
+		return own
+	}
+	v, packed := *e.Now, item.value.bytes()
+	v.Data = packed[len(packed)-len(v.Data):]
+	return Change{item.key, &v}
+}
+
 // first returns the first key that starts with prefix and is not below from, and whether there is one.
 func (x *existingKeys) first(prefix, from string) (key string, found bool) {
 	x.ascend(max(prefix, from), func(next string, _ storedEntry) bool {

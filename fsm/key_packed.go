@@ -143,6 +143,16 @@ func (p *packer) share(attributes attributeList) *attributeList {
 	return p.recent[0]
 }
 
+// isWorthSharing reports whether a copy of v, the only value of s, should point into s. After the key's next
+// write, that copy alone keeps the packed bytes in memory. This must cost no more than v, which keeps its data
+// and the Entry that NewEntry has allocated with it.
+func (s storedEntry) isWorthSharing(v *Value) bool {
+	if !s.isPacked() || len(v.Data) == 0 {
+		return false
+	}
+	return packing.Allocated(packedLengthBytes+len(s.bytes())) <= packing.Allocated(len(v.Data))+int(unsafe.Sizeof(Entry{}))
+}
+
 // detached returns v, or a copy if it may be part of a packed entry.
 func (v *Value) detached() *Value {
 	if !packing.IsOn() || len(v.Data) > maxPackedBytes {

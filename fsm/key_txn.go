@@ -195,6 +195,7 @@ func (op *Txn) apply(b *Batch) Decision {
 
 	revision := b.nextRevision()
 	d := Decision{Outcome: OutcomeApplied, Code: Committed, Revision: revision, Versions: make([]uint64, len(op.Ops))}
+	b.changes = slices.Grow(b.changes, len(next)) // watches would keep the spare room of append
 	for i, e := range next {
 		b.setEntry(e)
 		d.Versions[places[i]] = e.Now.Version
