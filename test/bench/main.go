@@ -11,6 +11,7 @@
 //	bench leases      what 100,000 live leases cost the writes
 //	bench registrations what 10,000 registrations cost the leader
 //	bench fleet       what a failover and a restart do under 1,000 separate clients
+//	bench change      what one changed key among 1,000 costs each client, beside the last release
 //	bench replicas    what watchers on replicas cost the leader
 //	bench restart     the memory of a large store, and its restart after kill -9
 //	bench footprint   memory, a restart and the command line, beside etcd and the etcdctl in PATH
@@ -85,10 +86,10 @@ func run(ctx context.Context, args []string) error {
 	commands := map[string]func(context.Context, *options) error{
 		"peers": peers, "protection": protection, "encryption": encryption, "overload": overloads, "growth": growth, "endurance": endurance,
 		"restart": restart, "leases": leases, "connections": connections, "replicas": replicas, "registrations": registrations,
-		"fleet": fleets, "footprint": footprint,
+		"fleet": fleets, "footprint": footprint, "change": change,
 	}
 	if len(args) == 0 || commands[args[0]] == nil {
-		return errors.New("which of peers, protection, encryption, overload, connections, growth, endurance, leases, registrations, fleet, replicas, restart, footprint?")
+		return errors.New("which of peers, protection, encryption, overload, connections, growth, endurance, leases, registrations, fleet, change, replicas, restart, footprint?")
 	}
 	o := options{peers: peerNames, callers: []int{1, 64}, duration: 5 * time.Second, keys: 1_000_000}
 	if args[0] == "peers" {
