@@ -80,6 +80,8 @@ type LiveConfig[T any] struct {
 	good    configDocument        // of current
 	refusal configRefusal         // zero if the newest answer was accepted
 	retries checkRetries
+	origins map[string]string // from which spans were made
+	spans   bind.Spans
 }
 
 // configRefusal says why an answer is not in use.

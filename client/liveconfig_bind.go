@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"log/slog"
-	"maps"
 	"reflect"
 	"slices"
 
@@ -36,12 +35,16 @@ func (l *LiveConfig[T]) bind(d configDocument, value *T) error {
 	return nil
 }
 
+// bindOptions reuses the spans until a key is added, deleted or moved to another layer.
 func (l *LiveConfig[T]) bindOptions(d configDocument) bind.Options {
-	layers := make(map[string]int, len(d.Origins))
-	for key, layer := range d.Origins {
-		layers[key] = slices.Index(l.options.Layers, layer)
+	if !sameOrigins(l.origins, d.Origins) {
+		layers := make(map[string]int, len(d.Origins))
+		for key, layer := range d.Origins {
+			layers[key] = slices.Index(l.options.Layers, layer)
+		}
+		l.origins, l.spans = d.Origins, bind.SpansOf(layers)
 	}
-	return bind.Options{Convert: l.options.Convert, Layers: layers}
+	return bind.Options{Convert: l.options.Convert, Spans: l.spans}
 }
 
 // bindsAlike reports whether two documents have the same digest, and the same spellings win in both. A key that
@@ -50,7 +53,7 @@ func (l *LiveConfig[T]) bindsAlike(a, b configDocument) bool {
 	if a.Digest != b.Digest {
 		return false
 	}
-	if !l.options.Convert || maps.Equal(a.Origins, b.Origins) {
+	if !l.options.Convert || sameOrigins(a.Origins, b.Origins) {
 		return true
 	}
 	one, _ := bind.Fit(a.JSON, reflect.TypeFor[T](), l.bindOptions(a))

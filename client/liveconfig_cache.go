@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -76,7 +75,7 @@ func (c *configCache) read(checksOrigin bool) (*configDocument, error) {
 
 // write replaces the file in one step. It can't use package durable, which would add a module to users' programs.
 func (c *configCache) write(d configDocument) error {
-	isWritten := c.written.Digest == d.Digest && maps.Equal(c.written.Origins, d.Origins)
+	isWritten := c.written.Digest == d.Digest && sameOrigins(c.written.Origins, d.Origins)
 	if c.path == "" || isWritten {
 		return nil
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 
+	"github.com/fencekv/fencekv/client/internal/rawjson"
 	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -23,7 +24,7 @@ type configSource struct {
 	client *Client
 	query  url.Values
 	etag   string        // of the last answer
-	last   *configAnswer // that had a document; may be nil
+	last   *configAnswer // that had new origins; may be nil
 	heard  time.Time
 	cutOff bool
 	pause  *backoff.ExponentialBackOff
@@ -113,12 +114,13 @@ func (s *configSource) interpret(a *Answer, err error) (*configAnswer, error) {
 
 // decode parses the origins only if they have changed, which is rare. They are as long as the document.
 func (s *configSource) decode(a *Answer) (*configAnswer, error) {
+	if answer := s.decodeWithSameOrigins(a.Body); answer != nil {
+		return answer, nil
+	}
 	answer, err := decodeAnswer[configAnswer](a)
 	switch {
 	case err != nil:
 		return nil, err
-	case s.last != nil && bytes.Equal(s.last.RawOrigins, answer.RawOrigins):
-		answer.Origins = s.last.Origins
 	case answer.RawOrigins != nil:
 		if err := json.Unmarshal(answer.RawOrigins, &answer.Origins); err != nil {
 			return nil, fmt.Errorf("read response: %w", err)
@@ -126,6 +128,27 @@ func (s *configSource) decode(a *Answer) (*configAnswer, error) {
 	}
 	s.last = answer
 	return answer, nil
+}
+
+// decodeWithSameOrigins returns nil unless body has a document, the last origins and then the other fields, as
+// nodes write them. encoding/json would scan both large fields twice, which shows in the benchmark "change".
+func (s *configSource) decodeWithSameOrigins(body []byte) *configAnswer {
+	rest, ok := bytes.CutPrefix(body, []byte(`{"document":`))
+	if !ok || s.last == nil || s.last.RawOrigins == nil {
+		return nil
+	}
+	document, rest := rawjson.CutValue(rest)
+	for _, expected := range [][]byte{[]byte(`,"origins":`), s.last.RawOrigins, []byte(`,"`)} {
+		if rest, ok = bytes.CutPrefix(rest, expected); !ok {
+			return nil
+		}
+	}
+	answer := new(configAnswer)
+	if !json.Valid(document) || json.Unmarshal(append([]byte(`{"`), rest...), answer) != nil {
+		return nil
+	}
+	answer.Document, answer.Origins = document, s.last.Origins
+	return answer
 }
 
 // isUnchanged reports whether a says that the caller already has the current configuration.

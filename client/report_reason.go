@@ -67,7 +67,7 @@ func (r *reasons) note(s subject) {
 func (r *reasons) parseBeyond(limit int) {
 	for r.unparsedBytes > limit {
 		oldest := r.unparsed[0]
-		r.add(oldest.values())
+		r.seen.Add(oldest.values)
 		r.unparsed = slices.Delete(r.unparsed, 0, 1)
 		r.unparsedBytes -= oldest.size()
 	}

@@ -6,7 +6,6 @@ package bind
 import (
 	"bytes"
 	"cmp"
-	"encoding"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -21,8 +20,8 @@ type Options struct {
 	// Convert also binds what encoding/json refuses or leaves out, and lets a later layer win in any
 	// spelling. Everything else keeps its value.
 	Convert bool
-	// Layers has the index of each key's layer, by the key's path with slashes. It may be empty.
-	Layers map[string]int
+	// Spans say which layers the keys come from. They may be empty.
+	Spans Spans
 }
 
 // Warning is about a value that probably doesn't mean what its author thinks. It names only fields
@@ -32,7 +31,7 @@ type Warning struct {
 	LogOnly bool // it must not reach OnError, where a program may exit
 }
 
-// Decode decodes a document as encoding/json does, with a json.Number for a number in an interface.
+// Decode decodes valid JSON as encoding/json does, with a json.Number for a number in an interface.
 func Decode(document []byte, into any, o Options) (warnings []Warning, err error) {
 	if t := reflect.TypeOf(into); t != nil {
 		document, warnings = Fit(document, t, o)
@@ -59,11 +58,11 @@ func withoutValue(err error) error {
 
 // Fit returns the JSON that Decode gives to encoding/json. It calls no method of t.
 func Fit(document []byte, t reflect.Type, o Options) ([]byte, []Warning) {
-	f := fitter{convert: o.Convert, spans: spansOf(o.Layers), warnings: map[Warning]bool{}}
+	f := fitter{convert: o.Convert, spans: o.Spans, warnings: map[Warning]bool{}}
 	top := &node{value: document, span: f.spans["/"]}
 	f.fit([]*node{top}, t, "")
 	if o.Convert {
-		document = top.appendJSON(nil)
+		document = top.appendJSON(make([]byte, 0, len(document)))
 	}
 	return document, slices.SortedFunc(maps.Keys(f.warnings), func(a, b Warning) int { return cmp.Compare(a.Text, b.Text) })
 }
@@ -72,21 +71,33 @@ func Fit(document []byte, t reflect.Type, o Options) ([]byte, []Warning) {
 // encoding/json reports it.
 type fitter struct {
 	convert  bool
-	spans    spans
+	spans    Spans
 	warnings map[Warning]bool
 }
 
 // filled is a field or an entry for which the document has a value.
 type filled struct {
-	layer   int                // the last one that has a part of it
-	members map[string]*filled // by members.id
+	id      string // see members.id
+	layer   int    // the last one that has a part of it
+	members filledSet
+}
+
+// filledSet is sorted by ID.
+type filledSet []filled
+
+// find returns nil for a member without a value.
+func (s filledSet) find(id string) *filled {
+	if i, ok := slices.BinarySearchFunc(s, id, func(v filled, id string) int { return strings.Compare(v.id, id) }); ok {
+		return &s[i]
+	}
+	return nil
 }
 
 // fit takes all spellings of one field, in the order in which encoding/json reads them.
-func (f *fitter) fit(spellings []*node, t reflect.Type, path string) *filled {
+func (f *fitter) fit(spellings []*node, t reflect.Type, path string) filled {
 	t = withoutPointers(t)
 	members, layers := membersOf(t), spanOf(spellings)
-	result := &filled{layer: layers.last}
+	result := filled{id: spellings[0].id, layer: layers.last}
 	switch {
 	case members.isSection():
 		result.members = f.fitSections(spellings, members, path)
@@ -94,15 +105,15 @@ func (f *fitter) fit(spellings []*node, t reflect.Type, path string) *filled {
 		f.fitSections(spellings, membersOf(reflect.TypeFor[map[string]any]()), path)
 	case !members.isOpaque:
 		for _, n := range spellings {
-			n.value = f.fitValue(n.value, t, path)
+			n.value = f.fitValue(n.value, t, members, path)
 		}
 	}
 	return result
 }
 
-func (f *fitter) fitValue(value json.RawMessage, t reflect.Type, path string) json.RawMessage {
+func (f *fitter) fitValue(value json.RawMessage, t reflect.Type, members *members, path string) json.RawMessage {
 	switch {
-	case implements[encoding.TextUnmarshaler](t), t.Kind() == reflect.String:
+	case members.isText, t.Kind() == reflect.String:
 		return quote(value)
 	case t == reflect.TypeFor[time.Duration]():
 		return f.fitDuration(value, path)
@@ -115,9 +126,8 @@ func (f *fitter) fitValue(value json.RawMessage, t reflect.Type, path string) js
 	}
 }
 
-func (f *fitter) fitSections(spellings []*node, members *members, path string) map[string]*filled {
-	var sections, unused []*node
-	byMember := map[string][]*node{}
+func (f *fitter) fitSections(spellings []*node, members *members, path string) filledSet {
+	var sections, used, unused []*node
 	for _, section := range spellings {
 		if !section.open(f.spans) {
 			continue
@@ -126,18 +136,23 @@ func (f *fitter) fitSections(spellings []*node, members *members, path string) m
 		if f.convert {
 			f.nestFlatKeys(section, members, path)
 		}
+		used = slices.Grow(used, len(section.keys))
 		for _, key := range section.keys {
 			if id, ok := members.id(key.name); ok {
-				byMember[id] = append(byMember[id], key)
+				key.id = id
+				used = append(used, key)
 			} else {
 				unused = append(unused, key)
 			}
 		}
 	}
-	result := make(map[string]*filled, len(byMember))
-	for id, keys := range byMember {
-		m, _ := members.find(id)
-		result[id] = f.fit(f.choose(keys, m, path), m.fittedType(), join(path, m.name))
+	slices.SortStableFunc(used, func(a, b *node) int { return strings.Compare(a.id, b.id) })
+	result := make(filledSet, 0, len(used))
+	for len(used) > 0 {
+		var keys []*node
+		keys, used = cutSpellings(used)
+		m, _ := members.find(keys[0].id)
+		result = append(result, f.fit(f.choose(keys, m, path), m.fittedType(), join(path, m.name)))
 	}
 	for _, key := range unused {
 		f.warnOfUnused(key, members, result, path)
@@ -146,6 +161,15 @@ func (f *fitter) fitSections(spellings []*node, members *members, path string) m
 		f.mergeSections(sections, members, path)
 	}
 	return result
+}
+
+// cutSpellings divides keys that are sorted by ID after those of the first member.
+func cutSpellings(keys []*node) (first, rest []*node) {
+	end := 1
+	for end < len(keys) && keys[end].id == keys[0].id {
+		end++
+	}
+	return keys[:end:end], keys[end:]
 }
 
 // warn is only for the warnings that releases pass to OnError.

@@ -66,6 +66,8 @@ func TestDecode(t *testing.T) {
 		{`{"DB_HOST":"flat","db":{"host":"h"}}`, "same", settings{DB: database{Host: "h"}}, "DB has a key in two spellings"},
 		{`{"DB":{"HOST":"a"},"db":{"host":"h"}}`, "same", settings{DB: database{Host: "h"}}, "DB.Host has a key in two spellings"},
 		{`{"PORT":1,"port":1}`, "same", settings{Port: 1}, ""},
+		{`{"timeout": 30, "port": 1, "time\u006fut": 0}`, "same", settings{Port: 1}, ""},
+		{`{"limits":{"\"\n":0},"paſſword":1}`, "refused", settings{Limits: map[string]time.Duration{"\"\n": 0}, Password: "1"}, ""},
 		{`{"timeout":30000000000,"retry":-1}`, "same", settings{common: common{-1}, Timeout: 30 * time.Second}, ""},
 		{`{"timeout":1000000,"retry":1500000}`, "same", settings{common: common{1500000}, Timeout: time.Millisecond}, ""},
 		{`{"timeout":86400000}`, "same", settings{Timeout: 86400000}, "Timeout is a duration without a unit"},
@@ -119,11 +121,11 @@ func textsOf(warnings []Warning) (all string) {
 
 // layered returns the document of layers, each of which has words such as db/host="h".
 func layered(layers ...string) ([]byte, Options) {
-	top, o := map[string]any{}, Options{Convert: true, Layers: map[string]int{}}
+	top, indexes := map[string]any{}, map[string]int{}
 	for i, layer := range layers {
 		for word := range strings.FieldsSeq(layer) {
 			key, value, _ := strings.Cut(word, "=")
-			o.Layers[key] = i
+			indexes[key] = i
 			section, names := top, strings.Split(key, "/")
 			for _, name := range names[:len(names)-1] {
 				if section[name] == nil {
@@ -134,7 +136,7 @@ func layered(layers ...string) ([]byte, Options) {
 			section[names[len(names)-1]] = json.RawMessage(value)
 		}
 	}
-	return encode(top), o
+	return encode(top), Options{Convert: true, Spans: SpansOf(indexes)}
 }
 
 // If this fails, production runs with a default, or an override erases the keys beside it.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"unicode"
+	"unicode/utf8"
 )
 
 // member is a field of a struct, or any entry of a map.
@@ -36,6 +37,7 @@ type members struct {
 	folded   map[string]member // by fold
 	entry    reflect.Type      // of a map
 	isOpaque bool              // the type takes any JSON
+	isText   bool              // the type has UnmarshalText
 
 	// These say where other libraries would put keys.
 	lookalikes map[string][]member // by lettersOf
@@ -57,7 +59,7 @@ func listMembers(t reflect.Type) *members {
 	case implements[json.Unmarshaler](t), t.Kind() == reflect.Interface:
 		return &members{isOpaque: true}
 	case implements[encoding.TextUnmarshaler](t):
-		return &members{}
+		return &members{isText: true}
 	case t.Kind() == reflect.Map:
 		return &members{entry: t.Elem()}
 	case t.Kind() != reflect.Struct:
@@ -109,7 +111,7 @@ func (s *members) find(name string) (member, bool) {
 	}
 	m, ok := s.fields[name]
 	if !ok {
-		m, ok = s.folded[fold(name)]
+		m, ok = s.folded[string(appendFolded(make([]byte, 0, 64), name))] // this allocates nothing
 	}
 	return m, ok
 }
@@ -171,13 +173,23 @@ func (s *members) takes(name string, value json.RawMessage) bool {
 }
 
 // fold is the same for names that are equal under strings.EqualFold.
-func fold(name string) string {
-	return strings.Map(func(r rune) rune {
-		for unicode.SimpleFold(r) > r {
+func fold(name string) string { return string(appendFolded(make([]byte, 0, 64), name)) }
+
+// appendFolded replaces each letter by the lowest of its cases.
+func appendFolded(to []byte, name string) []byte {
+	for _, r := range name {
+		switch {
+		case r >= utf8.RuneSelf:
+			for unicode.SimpleFold(r) > r {
+				r = unicode.SimpleFold(r)
+			}
 			r = unicode.SimpleFold(r)
+		case 'a' <= r && r <= 'z':
+			r -= 'a' - 'A'
 		}
-		return unicode.SimpleFold(r)
-	}, name)
+		to = utf8.AppendRune(to, r)
+	}
+	return to
 }
 
 func withoutPointers(t reflect.Type) reflect.Type {

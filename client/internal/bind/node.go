@@ -3,14 +3,17 @@ package bind
 import (
 	"bytes"
 	"encoding/json"
-	"maps"
 	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/client/internal/rawjson"
 )
 
 // node is a key of the document, with its value or its section.
 type node struct {
 	span
 	name   string
+	id     string // of the member that takes it, once its section is fitted
 	source string // its path before any nesting, with a slash before each name
 
 	value json.RawMessage
@@ -25,25 +28,31 @@ func (n *node) isSection() bool { return n.keys != nil || bytes.HasPrefix(n.valu
 func (n *node) isNull() bool { return n.keys == nil && string(n.value) == "null" }
 
 // open reads the keys of a section, and reports whether n is one.
-func (n *node) open(layers spans) bool {
+func (n *node) open(layers Spans) bool {
 	if n.keys != nil {
 		return true
 	}
-	var values map[string]json.RawMessage
-	if json.Unmarshal(n.value, &values) != nil || values == nil {
+	if !rawjson.IsObject(n.value) {
 		return false
 	}
-	n.keys = make([]*node, 0, len(values))
-	for _, name := range slices.Sorted(maps.Keys(values)) {
-		key := &node{name: name, value: values[name], span: span{n.last, n.last}}
+	n.keys = make([]*node, 0, 16)
+	for name, value := range rawjson.Members(n.value) {
+		key := &node{name: string(name), value: value, span: span{n.last, n.last}}
 		if n.isMixed() {
-			key.source = n.source + "/" + name
+			key.source = n.source + "/" + key.name
 			key.span = layers.of(key)
 		}
 		n.keys = append(n.keys, key)
 	}
+	// If a name repeats, its last value counts.
+	slices.SortStableFunc(n.keys, byName)
+	slices.Reverse(n.keys)
+	n.keys = slices.CompactFunc(n.keys, func(a, b *node) bool { return a.name == b.name })
+	slices.Reverse(n.keys)
 	return true
 }
+
+func byName(a, b *node) int { return strings.Compare(a.name, b.name) }
 
 func (n *node) appendJSON(to []byte) []byte {
 	if n.keys == nil {
@@ -52,7 +61,7 @@ func (n *node) appendJSON(to []byte) []byte {
 	to = append(to, '{')
 	for _, key := range n.keys {
 		if !key.dropped {
-			to = append(append(to, encode(key.name)...), ':')
+			to = append(appendString(to, key.name), ':')
 			to = append(key.appendJSON(to), ',')
 		}
 	}
@@ -74,11 +83,12 @@ func spanOf(nodes []*node) span {
 	return all
 }
 
-// spans are by node.source. That of a section has another slash at its end.
-type spans map[string]span
+// Spans are by node.source. That of a section has another slash at its end.
+type Spans map[string]span
 
-func spansOf(layers map[string]int) spans {
-	all := make(spans, len(layers))
+// SpansOf takes the index of each key's layer, by the key's path with slashes.
+func SpansOf(layers map[string]int) Spans {
+	all := make(Spans, len(layers))
 	add := func(source string, s span) {
 		if known, ok := all[source]; ok {
 			s = s.with(known)
@@ -98,9 +108,11 @@ func spansOf(layers map[string]int) spans {
 }
 
 // of keeps the span of a key that no layer has, such as one that somebody has added to a cache.
-func (all spans) of(n *node) span {
-	if s, ok := all[n.source+"/"]; ok && n.isSection() {
-		return s
+func (all Spans) of(n *node) span {
+	if n.isSection() {
+		if s, ok := all[n.source+"/"]; ok {
+			return s
+		}
 	}
 	if s, ok := all[n.source]; ok {
 		return s

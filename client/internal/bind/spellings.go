@@ -10,7 +10,14 @@ const flatKeyIgnored = "%s has a key in two spellings, and one is ignored. Delet
 
 // nestFlatKeys moves keys such as db.host and DB_HOST one level down, into the last spelling of their section.
 func (f *fitter) nestFlatKeys(section *node, members *members, path string) {
-	slices.SortStableFunc(section.keys, func(a, b *node) int { return cmp.Compare(a.name, b.name) })
+	slices.SortStableFunc(section.keys, byName)
+	hasFlatKeys := slices.ContainsFunc(section.keys, func(key *node) bool {
+		_, _, isFlat := members.split(key.name, key.value)
+		return isFlat
+	})
+	if !hasFlatKeys {
+		return
+	}
 	var heads []string
 	flat, targets := map[string][]*node{}, map[string]*node{}
 	kept := make([]*node, 0, len(section.keys))

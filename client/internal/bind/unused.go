@@ -40,7 +40,7 @@ var withoutSeparators = strings.NewReplacer("_", "", "-", "", ".", "")
 func lettersOf(name string) string { return fold(withoutSeparators.Replace(name)) }
 
 // warnOfUnused logs how to bind a key that no field takes, if it seems to be meant for one.
-func (f *fitter) warnOfUnused(key *node, members *members, set map[string]*filled, path string) {
+func (f *fitter) warnOfUnused(key *node, members *members, set filledSet, path string) {
 	if key.isNull() || hasManySeparators(key.name) {
 		return
 	}
@@ -50,27 +50,27 @@ func (f *fitter) warnOfUnused(key *node, members *members, set map[string]*fille
 }
 
 // advise returns "" if name resembles no field that lacks the value of key. The name may be the end of a flat key.
-func advise(key *node, name string, members *members, set map[string]*filled, path string) string {
+func advise(key *node, name string, members *members, set filledSet, path string) string {
 	for _, m := range members.lookalikes[lettersOf(name)] {
-		isKnown := set[m.name] != nil && !membersOf(m.t).isSection()
-		if isKnown && set[m.name].layer >= key.last {
+		isKnown := set.find(m.name) != nil && !membersOf(m.t).isSection()
+		if isKnown && set.find(m.name).layer >= key.last {
 			continue
 		}
 		if membersOf(m.t).isOpaque || membersOf(m.t).isSection() == key.isSection() {
-			return adviceFor(m, name, set[m.name], path)
+			return adviceFor(m, name, set.find(m.name), path)
 		}
 	}
 	for head, rest := range cuts(name) {
 		if m, ok := members.find(head); ok {
 			id, _ := members.id(head)
-			if advice := advise(key, rest, membersOf(m.t), set[id].inside(), join(path, m.name)); advice != "" {
+			if advice := advise(key, rest, membersOf(m.t), set.find(id).inside(), join(path, m.name)); advice != "" {
 				return advice
 			}
 			continue
 		}
 		for _, m := range members.lookalikes[lettersOf(head)] {
 			if belongsIn(m, key, rest, set) {
-				return adviceFor(m, head, set[m.name], path)
+				return adviceFor(m, head, set.find(m.name), path)
 			}
 		}
 	}
@@ -83,12 +83,12 @@ func advise(key *node, name string, members *members, set map[string]*filled, pa
 }
 
 // belongsIn reports whether the section m has a use for a key with this name.
-func belongsIn(m member, key *node, name string, set map[string]*filled) bool {
+func belongsIn(m member, key *node, name string, set filledSet) bool {
 	inner := membersOf(m.t)
 	if inner.entry != nil && inner.takes(name, key.value) {
 		return true
 	}
-	return advise(key, name, inner, set[m.name].inside(), "") != ""
+	return advise(key, name, inner, set.find(m.name).inside(), "") != ""
 }
 
 // adviceFor may show name, because it has the same letters as a name in the program.
@@ -106,7 +106,7 @@ func adviceFor(m member, name string, value *filled, path string) string {
 	return fmt.Sprintf("%s is not set, but an unused key resembles it. Give the field the tag `json:%q`", field, name)
 }
 
-func (v *filled) inside() map[string]*filled {
+func (v *filled) inside() filledSet {
 	if v == nil {
 		return nil
 	}

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/fencekv/fencekv/client/internal/rawjson"
 )
 
 func (f *fitter) fitDuration(value json.RawMessage, path string) json.RawMessage {
@@ -18,9 +20,8 @@ func (f *fitter) fitDuration(value json.RawMessage, path string) json.RawMessage
 		}
 		f.warn("%s is a duration without a unit, so it counts nanoseconds. %s", path, advice)
 	}
-	var text string
-	_ = json.Unmarshal(value, &text) // anything else leaves it empty
-	duration, err := time.ParseDuration(text)
+	text, _ := rawjson.Text(value) // anything else leaves it empty
+	duration, err := time.ParseDuration(string(text))
 	if err != nil {
 		return value
 	}
@@ -91,23 +92,23 @@ func splitAtCommas(text string) (items []json.RawMessage, ok bool) {
 		if strings.IndexAny(item, `"'`) == 0 {
 			return nil, false
 		}
-		items = append(items, encode(item))
+		items = append(items, appendString(nil, item))
 	}
 	return items, true
 }
 
 func isList(t reflect.Type) bool {
-	if implements[encoding.TextUnmarshaler](t) {
-		return false
-	}
-	return t.Kind() == reflect.Slice || t.Kind() == reflect.Array
+	hasItems := t.Kind() == reflect.Slice || t.Kind() == reflect.Array
+	return hasItems && !implements[encoding.TextUnmarshaler](t)
 }
 
 // textOf returns the characters of a string, a number or a boolean.
 func textOf(value json.RawMessage) (text string, ok bool) {
-	value = quote(value)
-	ok = bytes.HasPrefix(value, []byte(`"`)) && json.Unmarshal(value, &text) == nil
-	return text, ok
+	if isNumberOrBoolean(value) {
+		return string(value), true
+	}
+	characters, ok := rawjson.Text(value)
+	return string(characters), ok
 }
 
 // quote turns a number or a boolean into a string with the same characters.
@@ -115,20 +116,29 @@ func quote(value json.RawMessage) json.RawMessage {
 	if !isNumberOrBoolean(value) {
 		return value
 	}
-	return encode(string(value))
+	return appendString(nil, string(value))
 }
 
 // unquote is the inverse of quote.
 func unquote(value json.RawMessage) json.RawMessage {
-	var text string
-	if json.Unmarshal(value, &text) != nil || !isNumberOrBoolean([]byte(text)) {
-		return value
+	if text, _ := rawjson.Text(value); isNumberOrBoolean(text) {
+		return text
 	}
-	return json.RawMessage(text)
+	return value
 }
 
 func isNumberOrBoolean(text []byte) bool {
 	return len(text) > 0 && strings.IndexByte("-0123456789tf", text[0]) >= 0 && json.Valid(text)
+}
+
+// appendString writes the same as encode, but is much faster for text that needs no escapes.
+func appendString(to []byte, text string) []byte {
+	for _, c := range []byte(text) {
+		if c < ' ' || c > '~' || c == '"' || c == '\\' {
+			return append(to, encode(text)...)
+		}
+	}
+	return append(append(append(to, '"'), text...), '"')
 }
 
 // encode doesn't escape HTML, because a json.RawMessage of the program would show that.
