@@ -145,7 +145,7 @@ export class Config {
       if (isNew) await this.#report("trying", offer);
       let accepted;
       try {
-        accepted = await this.#check(offer.text);
+        accepted = await this.#check(offer.text, identity);
         await this.#use(accepted);
       } catch (error) {
         const reason = await reasonFor(error, () => this.#offers.listKeys());
@@ -180,8 +180,8 @@ export class Config {
     if (first) await this.#report("refused", first.offer, first.reason);
   }
 
-  /** @param {string} response */
-  async #check(response) {
+  /** @param {string} response @param {string} identity */
+  async #check(response, identity) {
     const { check } = this.#options;
     const { document } = parseDocument(response);
     this.#closed.signal.throwIfAborted();
@@ -190,7 +190,7 @@ export class Config {
     this.#closed.signal.throwIfAborted();
     if (result === false) throw new Error("check has returned false");
     const value = result === true ? document : result ?? document;
-    return { identity: identityOf(response), value };
+    return { identity, value };
   }
 
   /** @param {{identity: string, value: unknown}} accepted */
@@ -224,8 +224,9 @@ export class Config {
   async #loadCache() {
     try {
       const saved = this.#cache && (await this.#cache.load(this.#options.strictCache));
-      if (!saved || identityOf(saved) === this.#refused?.identity) return false;
-      await this.#use(await this.#check(saved));
+      const identity = saved && identityOf(saved);
+      if (!saved || identity === this.#refused?.identity) return false;
+      await this.#use(await this.#check(saved, identity));
       return true;
     } catch (error) {
       this.#warn(error, "can't start from the cache");

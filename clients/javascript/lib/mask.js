@@ -64,12 +64,18 @@ export class ValueMask {
 /**
  * Returns the values of a document. Each has the name of its top field, because a name inside a
  * JSON value may be a secret.
- * @param {unknown} node @param {string[]} [path] @returns {NamedValue[]}
+ * @param {any} document @returns {NamedValue[]}
  */
-export function valuesOfDocument(node, path = []) {
-  if (typeof node !== "object") return [{ path: path.join("/"), name: path[0], text: `${node}` }];
-  return Object.entries(node ?? {})
-    .flatMap(([name, child]) => valuesOfDocument(child, [...path, name]));
+export function valuesOfDocument(document) {
+  /** @type {NamedValue[]} */
+  const values = [];
+  /** @param {any} node @param {string} path @param {string} name */
+  const collect = (node, path, name) => {
+    if (typeof node !== "object") values.push({ path, name, text: `${node}` });
+    else for (const key of Object.keys(node ?? {})) collect(node[key], `${path}/${key}`, name);
+  };
+  for (const name of Object.keys(document ?? {})) collect(document[name], name, name);
+  return values;
 }
 
 /**

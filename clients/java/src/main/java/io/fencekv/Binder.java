@@ -17,10 +17,17 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.function.Function;
 import java.util.stream.IntStream;
-import java.util.stream.Stream;
 
 /** Converts a document into records. {@link Fencekv#load} has the rules. */
 final class Binder {
+  // The JVM would build them again for each record, which shows in the benchmark "change".
+  private static final ClassValue<List<RecordComponent>> COMPONENTS = new ClassValue<>() {
+    @Override
+    protected List<RecordComponent> computeValue(Class<?> type) {
+      return List.of(type.getRecordComponents());
+    }
+  };
+
   private Binder() {}
 
   static <T> T bind(String prefix, Json document, Class<T> type) {
@@ -89,12 +96,14 @@ final class Binder {
 
   private static Object toRecord(String path, Map<?, ?> fields, Class<?> type) {
     var unclaimed = new LinkedHashMap<Object, Object>(fields);
-    for (RecordComponent component : type.getRecordComponents()) {
-      keysOf(component, fields).forEach(unclaimed::remove);
+    var keys = new LinkedHashMap<RecordComponent, List<?>>();
+    for (RecordComponent component : COMPONENTS.get(type)) {
+      keys.put(component, keysOf(component, fields));
+      keys.get(component).forEach(unclaimed::remove);
     }
     var values = new ArrayList<>();
-    for (RecordComponent component : type.getRecordComponents()) {
-      List<?> names = keysOf(component, fields);
+    for (RecordComponent component : keys.keySet()) {
+      List<?> names = keys.get(component);
       if (names.size() > 1) {
         throw new DocumentException(path, "has several keys for one component: " + names, null);
       }
@@ -102,7 +111,7 @@ final class Binder {
       Object value = withFlatKeys(fields.get(name), component, unclaimed);
       values.add(convert(path + "/" + name, value, component.getGenericType()));
     }
-    var types = Stream.of(type.getRecordComponents()).map(RecordComponent::getType).toList();
+    var types = COMPONENTS.get(type).stream().map(RecordComponent::getType).toList();
     try {
       Constructor<?> constructor = type.getDeclaredConstructor(types.toArray(new Class<?>[0]));
       constructor.trySetAccessible();
@@ -136,7 +145,7 @@ final class Binder {
   }
 
   private static boolean usesAny(Class<?> type, Map<?, ?> fields) {
-    return Stream.of(type.getRecordComponents()).anyMatch(component ->
+    return COMPONENTS.get(type).stream().anyMatch(component ->
         !keysOf(component, fields).isEmpty() || withFlatKeys(null, component, fields) != null);
   }
 

@@ -1,5 +1,6 @@
 package io.fencekv;
 
+import java.util.ArrayList;
 import java.util.Collection;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -23,8 +24,13 @@ final class Names {
   static List<?> matches(String name, Collection<?> all, Function<Object, String> nameOf) {
     for (String ignored : List.of("", "_-", "_-.")) {
       Function<String, String> same = text -> ignored.isEmpty() ? text : fold(text, ignored);
-      List<?> found = all.stream()
-          .filter(each -> same.apply(nameOf.apply(each)).equals(same.apply(name))).toList();
+      String wanted = same.apply(name);
+      var found = new ArrayList<>();
+      for (Object each : all) {
+        if (same.apply(nameOf.apply(each)).equals(wanted)) {
+          found.add(each);
+        }
+      }
       if (!found.isEmpty()) {
         return found;
       }
@@ -94,7 +100,11 @@ final class Names {
 
   private static String fold(String name, String ignored) {
     var folded = new StringBuilder();
-    name.chars().filter(c -> ignored.indexOf(c) < 0).forEach(c -> folded.append((char) c));
+    for (char c : name.toCharArray()) {
+      if (ignored.indexOf(c) < 0) {
+        folded.append(c);
+      }
+    }
     return folded.toString().toLowerCase(Locale.ROOT);
   }
 }

@@ -23,6 +23,8 @@ final class Scalars {
   private static final Map<String, Long> NANOS = Map.of("ns", 1L, "us", 1000L, "µs", 1000L,
       "ms", 1_000_000L, "s", 1_000_000_000L, "m", 60_000_000_000L, "h", 3_600_000_000_000L,
       "d", 86_400_000_000_000L);
+  private static final Pattern DIGIT_SEPARATOR =
+      Pattern.compile("(?<=\\p{XDigit})_(?=\\p{XDigit})");
   private static final Pattern WITH_BASE = Pattern.compile("([-+]?)0([xob])(\\p{XDigit}+)");
   private static final Map<String, Integer> BASES = Map.of("x", 16, "o", 8, "b", 2);
   private static final List<String> TRUE = List.of("true", "yes", "on", "1");
@@ -74,7 +76,7 @@ final class Scalars {
   }
 
   private static BigDecimal parseNumber(String text) {
-    String plain = text.replaceAll("(?<=\\p{XDigit})_(?=\\p{XDigit})", "");
+    String plain = DIGIT_SEPARATOR.matcher(text).replaceAll("");
     Matcher number = WITH_BASE.matcher(plain);
     if (!number.matches()) {
       return new BigDecimal(plain);
