@@ -16,7 +16,12 @@ type drain struct {
 	phase   drainPhase
 	isUp    bool             // the command has finished starting, and nobody has asked it to end
 	noticed <-chan time.Time // fires when the last change of the endpoint is delay old; nil afterwards
+
+	reportsDue <-chan time.Time // fires when the turn is reportsReturn old; nil afterwards
 }
+
+// reportsReturn is how long instances need to report again after a restore or an outage. Both end all turns, too.
+const reportsReturn = 10 * time.Second
 
 type drainPhase int
 
@@ -25,6 +30,12 @@ const (
 	leaving                // the endpoint fails, and the old process still serves
 	returning              // the load balancer has yet to see the endpoint pass again
 )
+
+func (d *drain) beginTurn() {
+	if d.delay > 0 {
+		d.reportsDue = time.After(reportsReturn)
+	}
+}
 
 func (d *drain) enter(phase drainPhase) {
 	d.phase = phase
@@ -65,7 +76,11 @@ func (r *rollout) advanceDrain(ctx context.Context) (mayStop bool) {
 		return true
 	}
 	if r.drain.phase != leaving {
-		if reason := r.reasonNotToDrain(ctx); reason != "" {
+		reason, isKnown := r.reasonNotToDrain(ctx)
+		if !isKnown {
+			return false
+		}
+		if reason != "" {
 			cli.Notef(r.app, "fencekv: the command restarts without a drain, because %s\n", reason)
 			r.drain.enter(notDraining)
 			return true
@@ -78,18 +93,26 @@ func (r *rollout) advanceDrain(ctx context.Context) (mayStop bool) {
 	return !r.drain.isUp || r.drain.noticed == nil
 }
 
-// reasonNotToDrain returns why a drain would only make an outage longer, or "".
-func (r *rollout) reasonNotToDrain(ctx context.Context) string {
+// reasonNotToDrain returns why a drain would only make an outage longer, or "". That is not known while further
+// instances may be about to report.
+func (r *rollout) reasonNotToDrain(ctx context.Context) (reason string, isKnown bool) {
 	if r.cfg.KeepsFailingHealth() {
-		return "it fails --health, and the change may correct that"
+		return "it fails --health, and the change may correct that", true
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // signals wait meanwhile
 	defer cancel()
-	// If the store doesn't say, the user's choice stands.
-	if enough, err := r.cfg.HasWorkingInstances(ctx, r.turns.client, r.cfg.MaxParallel+1); err == nil && !enough {
-		return "too few other instances are healthy to take its requests"
+	enough := r.cfg.MaxParallel + 1
+	count, err := r.cfg.CountInstances(ctx, r.turns.client, enough)
+	switch {
+	case err != nil, count.Working >= enough: // if the store doesn't say, the user's choice stands
+		return "", true
+	case count.Sick > 0, !r.drain.isUp: // the change may be a correction, which must not wait
+	case r.drain.reportsDue != nil:
+		return "", false
+	case !count.HasOwn: // the store refuses reports, so the count says nothing
+		return "", true
 	}
-	return ""
+	return "too few other instances are healthy to take its requests", true
 }
 
 // cancelDrain gives requests to the old process again, if it was being drained.

@@ -16,9 +16,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/masking"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
+	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/server"
 	"github.com/fencekv/fencekv/test/kit/bubble"
 )
@@ -78,6 +80,26 @@ func withFleet(t *testing.T, size, parallel int, test func(*balancedFleet)) {
 
 func (f *balancedFleet) put(mode string) {
 	if _, err := f.store.Client().Put(f.Context(), "app/mode", []byte(mode)); err != nil {
+		f.Fatal(err)
+	}
+}
+
+// reportOther writes the report of a further instance.
+func (f *balancedFleet) reportOther(report string) {
+	if _, err := f.store.Client().Put(f.Context(), "rollouts/app/"+wire.ConsumerInfix+"other", []byte(report)); err != nil {
+		f.Fatal(err)
+	}
+}
+
+// fillReportQuota makes the store refuse new reports.
+func (f *balancedFleet) fillReportQuota() {
+	c := f.store.Client()
+	for n := range 17 { // the smallest quota is 4 MiB
+		if _, err := c.Put(f.Context(), fmt.Sprint("rollouts/app/filler", n), make([]byte, 250<<10)); err != nil {
+			f.Fatal(err)
+		}
+	}
+	if _, err := c.SetPolicy(f.Context(), "app/", client.PolicyChange{MaxKeys: new(int64(1))}); err != nil {
 		f.Fatal(err)
 	}
 }
@@ -151,7 +173,7 @@ func (i *balancedInstance) start(parallel, lock int) {
 	}
 	cmd := &cobra.Command{}
 	cfg.Define(cmd)
-	flags := []string{"--prefix=app/", "--watch", "--wait=1s", "--health=health", "--cache", i.cache, fmt.Sprint("--max-parallel=", parallel)}
+	flags := []string{"--prefix=app/", "--watch", "--wait=500ms", "--health=health", "--cache", i.cache, fmt.Sprint("--max-parallel=", parallel)}
 	if err := errors.Join(cmd.ParseFlags(flags), cfg.Complete()); err != nil {
 		i.fleet.Fatal(err)
 	}

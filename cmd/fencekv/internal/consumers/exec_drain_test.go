@@ -183,11 +183,64 @@ func TestDrainOfStartingProcess(t *testing.T) {
 	withFleet(t, 1, 1, func(f *balancedFleet) {
 		f.put("new")
 		f.await(func(i *balancedInstance) bool { return !i.isReady() })
-		if _, err := f.store.Client().Put(f.Context(), "rollouts/app/"+wire.ConsumerInfix+"other", []byte(`{"running":1}`)); err != nil {
-			f.Fatal(err)
-		}
+		f.reportOther(`{"running":1}`)
 		f.put("newer")
 		f.pass(2 * startTime)
 		f.expect("newer", 2)
+	})
+}
+
+// If this fails, an instance takes itself for the last one, and drops requests that another could have served.
+func TestDrainCountsInstances(t *testing.T) {
+	t.Run("reports have yet to return, as after a restore", func(t *testing.T) {
+		withFleet(t, 1, 1, func(f *balancedFleet) {
+			f.put("new")
+			f.pass(7 * time.Second)
+			f.expect("old", 0)
+			f.reportOther(`{"running":1}`)
+			f.expectSmooth("new", 1)
+		})
+	})
+	t.Run("the other has started from its cache, and refuses the store's values", func(t *testing.T) {
+		withFleet(t, 1, 1, func(f *balancedFleet) {
+			f.reportOther(`{"state":"refused","running":0}`)
+			f.put("new")
+			f.expectSmooth("new", 1)
+		})
+	})
+	t.Run("a full quota refuses reports", func(t *testing.T) {
+		withFleet(t, 1, 1, func(f *balancedFleet) {
+			f.instances[0].stop()
+			f.fillReportQuota()
+			f.instances[0].start(1, 0)
+			f.pass(testDrain)
+			f.dropping = 0
+			f.put("new")
+			f.expectSmooth("new", 2)
+		})
+	})
+	t.Run("the other is sick, and needs the turn", func(t *testing.T) {
+		withFleet(t, 1, 1, func(f *balancedFleet) {
+			f.reportOther(`{"state":"refused","running":1,"sick":true}`)
+			f.put("new")
+			f.pass(2 * startTime)
+			f.expect("new", 1)
+		})
+	})
+}
+
+// If this fails, an outage that is long over still keeps an instance from draining. No check runs after a failed trial.
+func TestDrainForgetsEarlierProcess(t *testing.T) {
+	withFleet(t, 1, 1, func(f *balancedFleet) {
+		f.reportOther(`{"running":1}`)
+		f.outage.Store(true)
+		f.pass(testDrain)
+		f.put("crash")
+		f.pass(testDrain)
+		f.outage.Store(false)
+		f.pass(time.Minute)
+		f.dropping = 0
+		f.put("new")
+		f.expectSmooth("new", 3)
 	})
 }

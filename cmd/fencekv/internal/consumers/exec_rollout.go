@@ -237,11 +237,13 @@ func (r *rollout) idle() []event {
 		on(r.staysUp, func(time.Time) { r.hasWorked = true }),
 		on(r.warmUp.result, r.endWarmUp),
 		on(r.drain.noticed, r.drain.notice),
+		on(r.drain.reportsDue, func(time.Time) { r.drain.reportsDue = nil }),
 		on(r.whenDrainLosesTurn(), func(struct{}) {}),
 	}
 }
 
 func (r *rollout) beginTurn(t *turn) {
+	r.drain.beginTurn()
 	if t.tree != nil {
 		r.learn(t.tree, false)
 	}
@@ -365,6 +367,7 @@ func (r *rollout) restart(c *configuration) (err error) {
 	}
 	r.running = c
 	r.checked.Store(c)
+	r.cfg.ForgetHealthFailures()
 	r.life.resume()
 	r.Process, err = r.app.Host.Start(proc.Command{
 		Path: r.path, Argv: r.cfg.argv, Env: c.env, Grace: r.cfg.killAfter,

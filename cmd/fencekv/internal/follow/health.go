@@ -58,6 +58,9 @@ func (f *ConsumerFlags) HasHealthCheck() bool { return f.health.target != "" }
 // KeepsFailingHealth reports whether the last three runs of --health have failed.
 func (f *ConsumerFlags) KeepsFailingHealth() bool { return f.health.failures.Load() >= 3 }
 
+// ForgetHealthFailures resets KeepsFailingHealth for a new process, whose checks may begin much later.
+func (f *ConsumerFlags) ForgetHealthFailures() { f.health.failures.Store(0) }
+
 // PrepareHealthCheck makes the check of --health for NewReporter. The check logs when its result changes. If it is a
 // command, it gets the variables of env, which is called from another goroutine, and its output is shown without values.
 func (f *ConsumerFlags) PrepareHealthCheck(a *cli.App, secrets *masking.Values, env func() []string) {

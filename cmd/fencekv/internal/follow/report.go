@@ -14,8 +14,9 @@ import (
 // NewReporter returns the reporter of a consumer that runs a program, such as nginx. Call it before the
 // first read, because stages admit a consumer by its report.
 func (f *ConsumerFlags) NewReporter(a *cli.App, c *cli.Caller, program string) *client.Reporter {
+	f.name = cmp.Or(f.name, program+" "+cli.DefaultHolder(a))
 	f.reporter = c.NewReporter(client.ReporterOptions{
-		Prefixes: f.Prefix, Stages: true, Name: cmp.Or(f.name, program+" "+cli.DefaultHolder(a)),
+		Prefixes: f.Prefix, Stages: true, Name: f.name,
 		Health: f.health.check, HealthyWithin: f.health.within,
 		OnError: func(err error) {
 			cli.Notef(a, "fencekv: rollouts don't see this instance, so they won't notice if it refuses a change or crashes. "+
@@ -37,23 +38,35 @@ func (f *ConsumerFlags) follow(ctx context.Context, c *cli.Caller, last *client.
 	})
 }
 
-// HasWorkingInstances reports whether at least count consumers with the same last prefix have been healthy, and are
-// not sick now. That includes this one. Consumers with another last prefix don't take turns with it.
-func (f *ConsumerFlags) HasWorkingInstances(ctx context.Context, c *cli.Caller, count int) (bool, error) {
+// InstanceCount counts the reports of the consumers with the same last prefix. Others don't take turns with this one.
+type InstanceCount struct {
+	Working, Sick int
+	HasOwn        bool // a report has the name of this instance
+}
+
+// CountInstances reads reports until it has found enough working instances.
+func (f *ConsumerFlags) CountInstances(ctx context.Context, c *cli.Caller, enough int) (InstanceCount, error) {
 	const pageSize = 50 // each instance of a large fleet asks, and the first few reports usually decide
-	working := 0
+	var count InstanceCount
 	for key, err := range c.All(ctx, wire.RolloutPrefix+f.Prefix.Top()+wire.ConsumerInfix, client.Values(), client.Limit(pageSize)) {
 		if err != nil {
-			return false, err
+			return count, err
 		}
 		var report wire.ConsumerReport
 		value, _ := key.Bytes() // without a value, it is no report
-		if json.Unmarshal(value, &report) == nil && report.Running > 0 && !report.Sick {
-			working++
+		if json.Unmarshal(value, &report) != nil {
+			continue
 		}
-		if working >= count {
-			return true, nil
+		count.HasOwn = count.HasOwn || report.Name == f.name
+		switch {
+		case report.Sick:
+			count.Sick++
+		case report.Running > 0, report.State == wire.ConsumerRefused: // one that refuses its first values runs from its cache
+			count.Working++
+		}
+		if count.Working >= enough {
+			break
 		}
 	}
-	return false, nil
+	return count, nil
 }
