@@ -99,6 +99,7 @@ func (f *fitter) fit(spellings []*node, t reflect.Type, path string) filled {
 	members, layers := membersOf(t), spanOf(spellings)
 	result := filled{id: spellings[0].id, layer: layers.last}
 	switch {
+	case !f.convert && isQuietMap(spellings, members): // the benchmark "change" needs this
 	case members.isSection():
 		result.members = f.fitSections(spellings, members, path)
 	case members.isOpaque && layers.isMixed():
@@ -109,6 +110,15 @@ func (f *fitter) fit(spellings []*node, t reflect.Type, path string) filled {
 		}
 	}
 	return result
+}
+
+// isQuietMap reports whether a field is a map whose entries can't cause a warning, whatever they are.
+func isQuietMap(spellings []*node, members *members) bool {
+	if members.entry == nil || len(spellings) > 1 || spellings[0].isMixed() {
+		return false
+	}
+	entry := withoutPointers(members.entry)
+	return !membersOf(entry).isSection() && !isList(entry) && entry != reflect.TypeFor[time.Duration]()
 }
 
 func (f *fitter) fitValue(value json.RawMessage, t reflect.Type, members *members, path string) json.RawMessage {

@@ -226,6 +226,25 @@ func TestWarningsOfLostKeys(t *testing.T) {
 	}
 }
 
+// If this fails, a doubtful value in a map gets a warning only with Convert.
+func TestWarningsInMaps(t *testing.T) {
+	type service struct {
+		Texts  map[string]string
+		Limits map[string]*time.Duration
+		Pauses map[string][]time.Duration
+		Shards map[string]database
+	}
+	for _, layers := range []string{
+		`limits/a=30`, `pauses/a=[30]`, `shards/a/max_idle=30`, `texts/a="x" TEXTS/a="y"`, `texts/a="x" | texts/A="y"`,
+	} {
+		document, o := layered(strings.Split(layers, "|")...)
+		o.Convert = false
+		if warnings, err := Decode(document, new(service), o); err != nil || len(warnings) != 1 {
+			t.Errorf("%s: got %v, %v, want one warning", layers, warnings, err)
+		}
+	}
+}
+
 // If this fails, a large .env file delays the start of a program, and each of its changes.
 func TestWorkGrowsLinearly(t *testing.T) {
 	allocated := func(keys int) uint64 {
