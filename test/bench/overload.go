@@ -18,11 +18,7 @@ import (
 	"github.com/fencekv/fencekv/test/bench/overload"
 )
 
-const (
-	comparedReleases = 2
-	// slowShares is how many nodes and busy loops share the processor in a slow row.
-	slowShares = 20
-)
+const comparedReleases = 2
 
 // The values of the flags that choose rows.
 var (
@@ -34,6 +30,7 @@ var (
 type overloadOptions struct {
 	loads, nodes, speeds []string
 	releases             string // directory
+	shares               int    // of the processor, in a slow row
 }
 
 func (o *options) addOverloadFlags(f *flag.FlagSet) {
@@ -44,6 +41,7 @@ func (o *options) addOverloadFlags(f *flag.FlagSet) {
 	list("loads", "loads", &o.overload.loads)
 	list("nodes", "cluster sizes", &o.overload.nodes)
 	list("speeds", "node speeds", &o.overload.speeds)
+	f.IntVar(&o.overload.shares, "shares", 28, "`number` of nodes and busy loops that share the processor in a slow row")
 	f.StringVar(&o.overload.releases, "releases", "../../bin/releases", "`directory` that keeps the binaries of releases, such as fencekv-0.9.0")
 }
 
@@ -121,7 +119,7 @@ func (row overloadRow) measure(ctx context.Context, o *options, keys *credential
 	measuring, endLoops := context.WithCancel(ctx)
 	defer endLoops()
 	if row.speed == "slow" {
-		if err := startBusyLoops(measuring, slowShares-row.size*len(builds), o.fleet.nodeCPUs); err != nil {
+		if err := startBusyLoops(measuring, o.overload.shares-row.size*len(builds), o.fleet.nodeCPUs); err != nil {
 			return nil, err
 		}
 	}
@@ -163,7 +161,8 @@ type overloadRun struct {
 	ofCallers, ofBystanders []overload.Tally
 	cores                   float64 // that the leader has used
 	resident                int     // the most bytes of the leader
-	elections               uint64
+	elections               uint64  // unknown after an exit
+	exits                   int     // of nodes
 }
 
 // prepare starts the cluster, and connects the callers and the bystanders.
@@ -222,7 +221,8 @@ func (r *overloadRun) measure(ctx context.Context) error {
 	err := all.Wait()
 	for _, p := range r.store.processes() {
 		if !p.Runs() {
-			return fmt.Errorf("%s has ended:\n%s", p.Name, p.LogEnd())
+			r.exits++
+			fmt.Fprintf(os.Stderr, "  %-6s %s has ended:\n%s\n", r.build, p.Name, p.LogEnd())
 		}
 	}
 	return err
@@ -241,7 +241,7 @@ func (r *overloadRun) sampleLeader(ctx context.Context) error {
 		}
 		now, err := usageOf(leader)
 		if err != nil {
-			return err
+			break // it has exited, which measure reports
 		}
 		r.resident = max(r.resident, now.resident)
 		r.cores = now.since(before).cpu.Seconds() / time.Since(began).Seconds()
@@ -252,6 +252,9 @@ func (r *overloadRun) sampleLeader(ctx context.Context) error {
 // countElections ends the load first, because an overloaded cluster may have no leader to ask.
 func (r *overloadRun) countElections(ctx context.Context) error {
 	r.callers.kill()
+	if r.exits > 0 {
+		return nil
+	}
 	_, term, err := r.store.leader(ctx)
 	r.elections = term - r.term
 	return err

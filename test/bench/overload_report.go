@@ -14,7 +14,8 @@ func newOverloadTable(duration time.Duration) *table {
 	t := &table{}
 	fmt.Fprintf(t, "The builds of a row ran side by side for %s. Failures of bystanders are bold. %s\n\n", duration, machine())
 	t.head("load", "nodes", "speed", "build", "locks lost", "failed `/healthz`", "failed `/readyz`", "slowest probe, s", "failed reads",
-		"slowest read, s", "new terms", "the load, a second", "its failed calls", "leader's % of a core", "leader's MB")
+		"slowest read, s", "failed large writes", "slowest of those, s",
+		"new terms", "the load, a second", "its failed calls", "leader's % of a core", "leader's MB")
 	return t
 }
 
@@ -31,10 +32,12 @@ func (r *overloadRun) writeTo(t *table) {
 		bystanders[tally.Name] = tally
 	}
 	liveness, readiness, reads := bystanders[overload.Liveness], bystanders[overload.Readiness], bystanders[overload.Reads]
+	large := bystanders[overload.LargeWrites]
 	t.row(r.load, fmt.Sprint(r.size), r.speed, r.build,
 		showFailures(bystanders[overload.Locks].Failed, overload.Holders), showFailedCalls(liveness), showFailedCalls(readiness),
 		fmt.Sprintf("%.1f", max(liveness.Longest, readiness.Longest).Seconds()),
-		showFailedCalls(reads), fmt.Sprintf("%.1f", reads.Longest.Seconds()), fmt.Sprint(r.elections),
+		showFailedCalls(reads), fmt.Sprintf("%.1f", reads.Longest.Seconds()),
+		showFailedCalls(large), fmt.Sprintf("%.1f", large.Longest.Seconds()), r.showElections(),
 		strings.Join(rates, ", "), fmt.Sprint(failed), fmt.Sprintf("%.0f", 100*r.cores), fmt.Sprint(r.resident>>20))
 
 	for _, tally := range slices.Concat(r.ofBystanders, r.ofCallers) {
@@ -42,6 +45,13 @@ func (r *overloadRun) writeTo(t *table) {
 			fmt.Fprintf(os.Stderr, "  %-6s %d failed among the %s: %.120q\n", r.build, tally.Failed, tally.Name, tally.Problem)
 		}
 	}
+}
+
+func (r *overloadRun) showElections() string {
+	if r.exits > 0 {
+		return fmt.Sprintf("**%d exited**", r.exits)
+	}
+	return fmt.Sprint(r.elections)
 }
 
 func showFailedCalls(t overload.Tally) string { return showFailures(t.Failed, t.Failed+t.Done) }

@@ -10,10 +10,11 @@ import (
 
 // The names of the bystanders' tallies.
 const (
-	Locks     = "locks" // fails once for each lock that was lost
-	Reads     = "reads"
-	Liveness  = "/healthz"
-	Readiness = "/readyz"
+	Locks       = "locks" // fails once for each lock that was lost
+	Reads       = "reads"
+	LargeWrites = "large writes"
+	Liveness    = "/healthz"
+	Readiness   = "/readyz"
 )
 
 const (
@@ -32,6 +33,7 @@ func bystanders(nodes int) []group {
 	probers := probersPerNode * nodes
 	return []group{
 		{name: Reads, callers: 1, period: 200 * time.Millisecond, timeout: livenessTimeout, prepare: reader(smallValue)},
+		{name: LargeWrites, callers: 1, period: 3 * time.Second, timeout: callTimeout, prepare: writer("large/", largeValue)},
 		{name: Liveness, callers: probers, period: probePeriod, timeout: livenessTimeout, prepare: prober(Liveness)},
 		{name: Readiness, callers: probers, period: probePeriod, timeout: readinessTimeout, prepare: prober(Readiness)},
 		{name: Locks, callers: Holders, period: 100 * time.Millisecond, prepare: holder},

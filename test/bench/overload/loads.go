@@ -38,7 +38,7 @@ var (
 
 var loads = map[string][]group{
 	"watchers": {watchedWrites, steadyReads, {name: "events", callers: 700, prepare: sharing(linkWatcher)}},
-	"streams":  {watchedWrites, steadyReads, {name: "events", callers: 300, prepare: plainWatcher}},
+	"streams":  {watchedWrites, steadyReads, {name: "events", callers: 700, prepare: plainWatcher}},
 	"lists":    {lists},
 	"large": {
 		{name: "writes", callers: 16, timeout: callTimeout, prepare: writer("large/", largeValue)},
