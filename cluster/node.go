@@ -250,9 +250,6 @@ func (n *Node) Watch(ctx context.Context, prefix string, after uint64) (*watch.W
 	return n.store.Changes.Watch(ctx, prefix, after)
 }
 
-// WatchWakeups returns how often a new event has made a Watcher of this node ready.
-func (n *Node) WatchWakeups() uint64 { return n.store.Changes.Wakeups() }
-
 // Restore replaces the contents of the store with the image in r, on all nodes at once. It changes
 // nothing before it has read and verified the whole image. It continues when the leader changes, as
 // long as ctx allows. The error is an *fsm.InvalidError, an *Error, or one that r returned.

@@ -2,7 +2,9 @@ package httpapi
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
+	"net"
 	"net/http"
 	"net/netip"
 	"time"
@@ -202,7 +204,7 @@ func NewHTTPServer(addr string, handler http.Handler) *http.Server {
 		Addr:              addr,
 		Handler:           limitHeaders(handler),
 		Protocols:         &protocols,
-		ConnContext:       withSurplus,
+		ConnContext:       withListener,
 		ReadHeaderTimeout: call.HeaderTimeout,
 		ReadTimeout:       call.RequestTimeout,
 		WriteTimeout:      call.AnswerTimeout,
@@ -212,6 +214,14 @@ func NewHTTPServer(addr string, handler http.Handler) *http.Server {
 
 		DisableGeneralOptionsHandler: true,
 	}
+}
+
+// withListener adds the limits of its listener to the context of a connection.
+func withListener(ctx context.Context, conn net.Conn) context.Context {
+	if encrypted, ok := conn.(*tls.Conn); ok {
+		conn = encrypted.NetConn()
+	}
+	return admit.WithWatchQueue(withSurplus(ctx, conn), conn)
 }
 
 // NewForwardedServer returns a server for the requests that other nodes forward. Use it on the

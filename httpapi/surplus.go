@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"crypto/tls"
 	"net"
 	"net/http"
 
@@ -20,9 +19,6 @@ var errSurplus = &problem.Problem{
 // withSurplus notes in the context of a connection that it exceeds a limit of its listener. It stays open only
 // for a probe, or so that its caller learns that nothing was applied.
 func withSurplus(ctx context.Context, conn net.Conn) context.Context {
-	if encrypted, ok := conn.(*tls.Conn); ok {
-		conn = encrypted.NetConn()
-	}
 	if c, ok := conn.(interface{ IsSurplus() bool }); ok && c.IsSurplus() {
 		return context.WithValue(ctx, surplusKey{}, true)
 	}

@@ -37,7 +37,6 @@ type Hub struct {
 	recent       recentEvents
 	delivering   bool // the goroutine is running; guarded by recent.mu
 	watchers     atomic.Int64
-	wakeups      atomic.Uint64
 	delivered    atomic.Uint64 // all events up to this revision are in the queues of their watchers
 	historyReads chan struct{} // holds a value for each read of old changes
 
@@ -92,9 +91,6 @@ func (h *Hub) Wake() {
 		}
 	}()
 }
-
-// Wakeups returns how often a new event has made a watcher ready. One that is ready already doesn't count again.
-func (h *Hub) Wakeups() uint64 { return h.wakeups.Load() }
 
 // startDelivery starts the goroutine that delivers events, unless it is running or nobody watches.
 func (h *Hub) startDelivery() {

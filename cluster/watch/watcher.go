@@ -85,9 +85,7 @@ func (w *Watcher) add(e *Event, start uint64) {
 		w.end(ErrSlow)
 		return
 	}
-	if w.signal() {
-		w.hub.wakeups.Add(1)
-	}
+	w.signal()
 }
 
 // end ends the watch. It drops the queue, because a slow watcher would only hold on to its memory.
@@ -102,12 +100,9 @@ func (w *Watcher) end(reason error) {
 	w.signal()
 }
 
-// signal makes w ready. It reports false if w is ready already.
-func (w *Watcher) signal() bool {
+func (w *Watcher) signal() {
 	select {
 	case w.ready <- struct{}{}:
-		return true
 	default:
-		return false
 	}
 }

@@ -192,11 +192,24 @@ type countedConn struct {
 // Read implements net.Conn.
 func (c *countedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if _, polled := c.socket.(*net.TCPConn); polled && n > 0 { // a simulated network has no place in Go's queue
-		c.lap.Store(c.listener.intake.admit(c.activity.laneOfRead(), c.lap.Load()))
+	if c.isPolled() && n > 0 {
+		c.lap.Store(c.listener.intake.admit(c.activity.laneOfRead(n), c.lap.Load()))
 		c.activity.note()
 	}
 	return n, err
+}
+
+// AwaitWatchTurn is for package httpapi, which calls it before it sends new events to a watcher on c.
+func (c *countedConn) AwaitWatchTurn() {
+	if c.isPolled() {
+		c.listener.intake.admit(watcherLane, nil)
+	}
+}
+
+// isPolled is false in a simulated network, which has no place in Go's queue.
+func (c *countedConn) isPolled() bool {
+	_, isTCP := c.socket.(*net.TCPConn)
+	return isTCP
 }
 
 // beginTurn waits until the node has time for the TLS handshake. The turn ends with the next Write or Close.

@@ -55,7 +55,7 @@ type handshakes struct {
 	// Replace these before the first turn.
 	onOverload  func()                    // a client has waited long, and in vain
 	yield       func(limit time.Duration) // socket.Yield, or intake.giveWay
-	behind      func() time.Duration      // how long the input of open connections waits
+	behind      func() time.Duration      // how long the input of rested connections waits
 	cpuTime     func() time.Duration      // of the process
 	signingTime func() time.Duration      // of the present certificate
 	processors  int

@@ -14,10 +14,6 @@ import (
 const (
 	// maxLap is the time after which a lap takes input only for its places. It is a twentieth of Raft's usual timeout.
 	maxLap = 25 * time.Millisecond
-	// minPlaces is how much input every lap takes. On a slow node, Raft waits for each: see `bench fleet`.
-	minPlaces = 4
-	// wakeupsPerPlace is how many woken watchers cost about as much as one request.
-	wakeupsPerPlace = 4
 	// readsPerLap is how many reads of a node that keeps up share the cost of one lap.
 	readsPerLap = 16
 	// lostLap ends a lap whatever happens.
@@ -34,19 +30,13 @@ const (
 // waits here instead, in an inputQueue. So the lap ends soon, and the next one lets more in. Nothing is refused, and
 // nobody waits while a processor is idle.
 //
-// Other work can make every lap long, and holding input back doesn't shorten those. So each lap has places for input
-// that it takes however long it lasts:
-//
-//  1. A few are there in any case, for work such as the many calls of one link.
-//  2. Watchers add more. A write wakes them all, and they need hardly longer for forty writes than for one. So a
-//     node that lets few writes in only repeats that work more often.
-//
-// The places don't grow with a lap's length, because costly requests would then make room for more of their kind.
+// Other work can make every lap long, such as long lists or other processes. Holding input back doesn't shorten those
+// laps. So a lap has places for each lane's input, which it takes however long it lasts. They don't grow with a lap's
+// length, because costly requests would then make room for more of their kind.
 type intake struct {
 	// Replace these before the first read.
 	onOverload func()                    // input has waited long
 	yield      func(limit time.Duration) // socket.Yield
-	wakeups    func() uint64             // of watchers, so far
 	processors int
 
 	waitedMicros atomic.Int64 // the sum of all waits
@@ -54,27 +44,23 @@ type intake struct {
 	lap          atomic.Pointer[lap] // nil unless one is under way; changes under mu
 	waiting      atomic.Int64        // the length of queue
 
-	mu     sync.Mutex // guards the fields below
-	queue  inputQueue
-	woken  int // have left the queue, and not run yet
-	earned int // places that the watchers of the last lap add to the next one
+	mu    sync.Mutex // guards the fields below
+	queue inputQueue
+	woken int // have left the queue, and not run yet
 }
 
 type lap struct {
-	began   time.Time
-	wakeups uint64       // of watchers, before it began
-	places  atomic.Int64 // that are still free; may be negative
+	began  time.Time
+	places [inputLanes]atomic.Int64 // that are still free; may be negative
 }
 
-// take reports whether the lap has a place or the time for more input.
-func (l *lap) take() bool { return l.places.Add(-1) >= 0 || !l.isOver() }
+// takePlace reports whether a place was free. Then no input of that lane waits.
+func (l *lap) takePlace(lane inputLane) bool { return l.places[lane].Add(-1) >= 0 }
 
 func (l *lap) isOver() bool { return time.Since(l.began) >= maxLap }
 
 func newIntake() *intake {
-	return &intake{
-		onOverload: func() {}, yield: socket.Yield, wakeups: func() uint64 { return 0 }, processors: runtime.GOMAXPROCS(0),
-	}
+	return &intake{onOverload: func() {}, yield: socket.Yield, processors: runtime.GOMAXPROCS(0)}
 }
 
 func (in *intake) metric() prometheus.Collector {
@@ -84,7 +70,7 @@ func (in *intake) metric() prometheus.Collector {
 }
 
 // admit returns when the node has time for what a connection has read. last is what it has returned for that
-// connection before. Within one lap, a connection waits only once, so that a large body doesn't crawl.
+// connection before.
 func (in *intake) admit(from inputLane, last *lap) *lap {
 	now := in.lap.Load()
 	switch {
@@ -93,29 +79,30 @@ func (in *intake) admit(from inputLane, last *lap) *lap {
 			in.begin()
 		}
 		return nil
-	case now == last, in.waiting.Load() == 0 && now.take():
+	case now == last && from != bulkLane: // a request that arrives in small parts would crawl
+		return now
+	case now.takePlace(from), in.waiting.Load() == 0 && !now.isOver():
 		return now
 	}
 	return in.wait(from)
 }
 
-// giveWay is socket.Yield that also lets the input go first that waits here. That part has no limit.
+// giveWay is socket.Yield that also lets the input of restedLane go first. That part has no limit.
+//
+// New connections bring their first requests to that lane. The other lanes say nothing about them: callers who never
+// pause keep theirs full, however few handshakes the node begins.
 func (in *intake) giveWay(limit time.Duration) {
 	in.yield(limit)
-	if in.waiting.Load() == 0 {
-		return
+	if in.waiting.Load() > 0 {
+		in.admit(restedLane, nil)
 	}
-	in.mu.Lock()
-	longest := in.queue.longestLane()
-	in.mu.Unlock()
-	in.wait(longest)
 }
 
-// behind returns how long the oldest input has waited here.
+// behind returns how long the oldest input of restedLane has waited.
 func (in *intake) behind() time.Duration {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	return in.queue.longestWait()
+	return in.queue.longestWait(restedLane)
 }
 
 func (in *intake) begin() {
@@ -132,7 +119,6 @@ func (in *intake) runLaps() {
 	for more := true; more; {
 		in.yield(lostLap)
 		in.mu.Lock()
-		in.earned = int((in.wakeups() - in.lap.Load().wakeups) / wakeupsPerPlace)
 		if more = in.waiting.Load() > 0; more {
 			in.startLap()
 		} else {
@@ -143,12 +129,16 @@ func (in *intake) runLaps() {
 }
 
 // startLap gives the places to the input that waits, all at once. One after the other, each would wait behind
-// the watchers again. It needs in.mu.
+// the other work again. It needs in.mu.
 func (in *intake) startLap() {
-	places := minPlaces + in.earned
-	in.wake(max(places, in.processors))
-	next := &lap{began: time.Now(), wakeups: in.wakeups()}
-	next.places.Store(int64(places - in.woken))
+	next := &lap{began: time.Now()}
+	for lane := range inputLanes {
+		places := in.queue.places(lane)
+		oldest := in.queue.takeOldest(lane, places)
+		in.release(oldest...)
+		next.places[lane].Store(int64(places - len(oldest)))
+	}
+	in.wake()
 	in.lap.Store(next)
 }
 
@@ -176,19 +166,27 @@ func (in *intake) wait(from inputLane) *lap {
 	now := in.lap.Load()
 	if now != nil && !now.isOver() {
 		// Each reader wakes the next only when it runs, so the clock sees what they cost.
-		in.wake(in.processors)
+		in.wake()
 	}
 	return now
 }
 
-// wake lets readers go, until so many have yet to run. It needs in.mu.
-func (in *intake) wake(most int) {
-	for ; in.woken < most; in.woken++ {
+// wake lets readers go, until each processor has one. It needs in.mu.
+func (in *intake) wake() {
+	for in.woken < in.processors {
 		next, ok := in.queue.next()
 		if !ok {
 			return
 		}
-		close(next.admitted)
+		in.release(next)
+	}
+}
+
+// release wakes the readers of input that has left the queue. It needs in.mu.
+func (in *intake) release(all ...input) {
+	for _, i := range all {
+		close(i.admitted)
 		in.waiting.Add(-1)
+		in.woken++
 	}
 }

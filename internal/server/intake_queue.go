@@ -10,15 +10,26 @@ const (
 	firstReads = 4
 	// minRest is the silence after which a connection counts as rested. Renewals of a lease are further apart.
 	minRest = time.Second
+	// minBulk is the size from which a read is bulk. A TLS hello and a usual request are smaller.
+	minBulk = 4 << 10
+
+	// usualPlaces is how much input every lap takes from a lane. On a slow node, Raft waits for each: see `bench fleet`.
+	usualPlaces = 16
+	// bulkPlaces is that for bulkLane, where one read can bring fifty calls: see the load links of `bench overload`.
+	bulkPlaces = 1
+	// lapsPerRound is about how many laps a watcher waits at most. If it waited for many, writers would leave it behind.
+	lapsPerRound = 8
 )
 
 // inputLane is a kind of input. The node hasn't parsed input that waits, so it only knows how the connection has behaved.
 type inputLane int
 
 const (
-	busyLane   inputLane = iota // the connection sends again as soon as it has a response
-	restedLane                  // it has been silent, as between two renewals, or it finishes its handshake
-	newLane                     // this is its first input, so the node has spent nothing on it yet
+	busyLane    inputLane = iota // the connection sends again as soon as it has a response
+	restedLane                   // it has been silent, as between two renewals, or it finishes its handshake
+	newLane                      // this is its first input, so the node has spent nothing on it yet
+	watcherLane                  // the input is a new event, which the node has to send to a watcher
+	bulkLane                     // this is much input at once: many calls, or a part of a large body
 	inputLanes
 )
 
@@ -31,10 +42,12 @@ type activity struct {
 var activityEpoch = time.Now()
 
 // laneOfRead is called once for each read, before that waits.
-func (a *activity) laneOfRead() inputLane {
+func (a *activity) laneOfRead(bytes int) inputLane {
 	rest := time.Since(activityEpoch) - time.Duration(a.last.Load())
 	reads := a.reads.Add(1)
 	switch {
+	case bytes >= minBulk:
+		return bulkLane
 	case reads == 1:
 		return newLane
 	case reads <= firstReads, rest >= minRest: // behind a fleet's hellos, a computed handshake would time out
@@ -73,22 +86,29 @@ func (q *inputQueue) next() (input, bool) {
 	return input{}, false
 }
 
-// longestLane returns the lane whose end comes after all input that waits now.
-func (q *inputQueue) longestLane() (longest inputLane) {
-	for lane := range inputLanes {
-		if len(q.waiting[lane]) > len(q.waiting[longest]) {
-			longest = lane
-		}
+// places returns how much of a lane's input the next lap takes, however long it lasts.
+func (q *inputQueue) places(l inputLane) int {
+	switch l {
+	case bulkLane:
+		return bulkPlaces
+	case watcherLane:
+		return usualPlaces + len(q.waiting[l])/lapsPerRound
 	}
-	return longest
+	return usualPlaces
 }
 
-// longestWait returns how long the oldest input has waited.
-func (q *inputQueue) longestWait() (longest time.Duration) {
-	for _, line := range q.waiting {
-		if len(line) > 0 {
-			longest = max(longest, time.Since(line[0].arrived))
-		}
+// takeOldest removes up to most inputs from a lane, out of turn.
+func (q *inputQueue) takeOldest(l inputLane, most int) []input {
+	line := q.waiting[l]
+	count := min(most, len(line))
+	q.waiting[l] = line[count:]
+	return line[:count]
+}
+
+// longestWait returns how long the oldest input of a lane has waited.
+func (q *inputQueue) longestWait(l inputLane) time.Duration {
+	if len(q.waiting[l]) == 0 {
+		return 0
 	}
-	return longest
+	return time.Since(q.waiting[l][0].arrived)
 }

@@ -3,7 +3,6 @@ package server
 import (
 	"net"
 	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -67,18 +66,18 @@ func TestRaftOvertakesClients(t *testing.T) {
 	requests.Wait()
 }
 
-// newLateIntake returns an intake whose first lap is under way, and has no place left. Each lap takes lapTime.
+// newLateIntake returns an intake whose first lap is under way, and has no place left in busyLane. Each lap takes lapTime.
 func newLateIntake(lapTime time.Duration) *intake {
 	in := newIntake()
 	in.processors = 1
 	in.yield = func(time.Duration) { time.Sleep(lapTime) }
-	for range readsPerLap + minPlaces {
+	for range readsPerLap + usualPlaces {
 		in.admit(busyLane, nil)
 	}
 	return in
 }
 
-// If this fails, a node that keeps up delays its clients, or a large body waits again for each of its parts.
+// If this fails, a node that keeps up delays its clients, or a request waits again for each of its parts.
 func TestInputWaitsOnlyBehindALongLap(t *testing.T) {
 	const lapTime = 10 * maxLap
 	synctest.Test(t, func(t *testing.T) {
@@ -104,53 +103,61 @@ func TestInputWaitsOnlyBehindALongLap(t *testing.T) {
 	})
 }
 
-// If this fails, a slow node with many watchers serves one request in each lap, so that locks expire and probes fail.
-// Or it takes so much input that Raft waits behind it.
-func TestLongLapsTakeInputForTheirPlaces(t *testing.T) {
-	const lapTime, clients = 2 * longWait, 1100
-	for _, c := range []struct {
-		name    string
-		wakeups []uint64 // in each lap
-		want    []int64  // input that the lap after it takes
-	}{
-		{"no watchers", []uint64{0, 0, 0}, []int64{4, 4, 4}},
-		{"700 watchers", []uint64{700, 700, 700}, []int64{179, 179, 179}},
-		{"one change for a fleet", []uint64{4000, 0, 0}, []int64{1004, 4, 4}},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				var wakeups atomic.Uint64
-				in := newIntake()
-				in.processors = 1
-				in.wakeups = wakeups.Load
-				in.yield = func(time.Duration) { time.Sleep(lapTime) }
-				in.onOverload = func() { time.Sleep(maxLap) } // a woken reader waits in Go's queue until the lap is over
-				in.begin()
-				for range minPlaces {
-					in.admit(busyLane, nil)
-				}
-				time.Sleep(maxLap)
-				var admitted atomic.Int64
-				for range clients {
-					go func() {
-						in.admit(busyLane, nil)
-						admitted.Add(1)
-					}()
-				}
-				var got []int64
-				time.Sleep(lapTime / 2)
-				for _, woken := range c.wakeups {
-					wakeups.Add(woken)
-					time.Sleep(lapTime)
-					got = append(got, admitted.Swap(0))
-				}
-				if !slices.Equal(got, c.want) {
-					t.Errorf("the laps have taken %v, want %v", got, c.want)
-				}
-				time.Sleep(clients * lapTime)
-			})
-		})
+// fillLanes ends the time of the lap, uses up its places, and lets so much input wait in each lane. It returns how
+// much of that has been admitted.
+func fillLanes(in *intake, waiting [inputLanes]int) *[inputLanes]atomic.Int64 {
+	time.Sleep(maxLap)
+	var admitted [inputLanes]atomic.Int64
+	for lane := range inputLanes {
+		in.lap.Load().places[lane].Store(0)
+		for range waiting[lane] {
+			go func() {
+				in.admit(lane, nil)
+				admitted[lane].Add(1)
+			}()
+		}
 	}
+	synctest.Wait()
+	return &admitted
+}
+
+// If this fails, one kind of load keeps the others out of a slow node, so that locks expire and probes fail.
+// Or the node takes so much input that Raft waits behind it.
+func TestLongLapsTakeInputForTheirPlaces(t *testing.T) {
+	const lapTime = 2 * longWait
+	synctest.Test(t, func(t *testing.T) {
+		in := newLateIntake(lapTime)
+		in.onOverload = func() { time.Sleep(maxLap) } // a woken reader waits in Go's queue until the lap is over
+		admitted := fillLanes(in, [...]int{busyLane: 500, restedLane: 5, newLane: 100, watcherLane: 800, bulkLane: 8})
+		time.Sleep(lapTime + lapTime/2)
+		for lane, want := range [...]int64{busyLane: 16, restedLane: 5, newLane: 16, watcherLane: 116, bulkLane: 1} {
+			if got := admitted[lane].Load(); got != want {
+				t.Errorf("lane %d has got %d places, want %d", lane, got, want)
+			}
+		}
+		time.Sleep(100 * lapTime)
+	})
+}
+
+// If this fails, a link with thousands of callers makes a lap last for seconds, and other clients lose their locks.
+func TestBulkWaitsAgainInALap(t *testing.T) {
+	const lapTime = 10 * maxLap
+	synctest.Test(t, func(t *testing.T) {
+		in, began := newLateIntake(lapTime), time.Now()
+		var last *lap
+		for range 100 {
+			last = in.admit(bulkLane, last)
+		}
+		if got := time.Since(began); got != 0 {
+			t.Errorf("bulk has waited for %s in a short lap", got)
+		}
+		time.Sleep(maxLap)
+		in.admit(bulkLane, last)
+		if got := time.Since(began); got != lapTime {
+			t.Errorf("bulk in a long lap was admitted after %s, want %s", got, lapTime)
+		}
+		time.Sleep(2 * lapTime)
+	})
 }
 
 // If this fails, each step of a probe's TLS handshake waits for a further lap, although little input waits.
@@ -162,7 +169,7 @@ func TestLateInputGetsFreePlaces(t *testing.T) {
 		in.begin()
 		began := time.Now()
 		time.Sleep(maxLap)
-		for range minPlaces {
+		for range usualPlaces {
 			in.admit(busyLane, nil)
 		}
 		if got := time.Since(began); got != maxLap {
@@ -189,15 +196,15 @@ func TestHandshakesGiveWayToWaitingInput(t *testing.T) {
 			}
 		}
 		l.intake.begin()
-		for range minPlaces {
-			l.intake.admit(busyLane, nil)
+		for range usualPlaces {
+			l.intake.admit(restedLane, nil)
 		}
 		time.Sleep(maxLap)
 		l.handshakes.pause(0)
 		if got := time.Since(began); got != maxLap {
 			t.Errorf("without waiting input, the pause has ended after %s, want %s", got, maxLap)
 		}
-		go l.intake.admit(busyLane, nil)
+		go l.intake.admit(restedLane, nil)
 		synctest.Wait()
 		l.handshakes.pause(0)
 		if got := time.Since(began); got != lapTime {
@@ -210,32 +217,41 @@ func TestHandshakesGiveWayToWaitingInput(t *testing.T) {
 	})
 }
 
-// If this fails, hundreds of callers that never pause cost a slow node's other clients their locks and its probes.
-// Or those others keep the callers out.
-func TestLanesOfInputTakeTurns(t *testing.T) {
-	const lapTime, each = 2 * longWait, 100
+// If this fails, callers who never pause keep new connections out, and the kubelet restarts a node that works.
+func TestHandshakesPassBusyCallers(t *testing.T) {
+	const lapTime = 2 * longWait
 	synctest.Test(t, func(t *testing.T) {
-		in := newLateIntake(lapTime)
+		in, began := newLateIntake(lapTime), time.Now()
 		in.onOverload = func() { time.Sleep(maxLap) } // a woken reader waits in Go's queue until the lap is over
-		time.Sleep(maxLap)
-		var admitted [inputLanes]atomic.Int64
-		for lane := range inputLanes {
-			for range each {
-				go func() {
-					in.admit(lane, nil)
-					admitted[lane].Add(1)
-				}()
-			}
-			synctest.Wait()
+		fillLanes(in, [inputLanes]int{busyLane: 500, watcherLane: 500, bulkLane: 8})
+		in.giveWay(maxPause)
+		if got, want := time.Since(began), maxLap+lapTime; got != want {
+			t.Errorf("the pause has ended after %s, want %s", got, want)
 		}
-		time.Sleep(3*lapTime + lapTime/2)
-		for lane := range inputLanes {
-			if got := admitted[lane].Load(); got != minPlaces {
-				t.Errorf("lane %d has got %d places in three laps, want %d", lane, got, minPlaces)
-			}
+		if got := in.behind(); got != 0 {
+			t.Errorf("handshakes take the node for %s behind", got)
 		}
-		time.Sleep(each * lapTime)
+		time.Sleep(100 * lapTime)
 	})
+}
+
+// If this fails, one lane gets all the time that a lap has beyond its places.
+func TestLanesOfInputTakeTurns(t *testing.T) {
+	const each, rounds = 10, 3
+	var q inputQueue
+	for lane := range inputLanes {
+		for range each {
+			q.add(lane, input{})
+		}
+	}
+	for range rounds * inputLanes {
+		q.next()
+	}
+	for lane, line := range q.waiting {
+		if got := each - len(line); got != rounds {
+			t.Errorf("lane %d has had %d turns, want %d", lane, got, rounds)
+		}
+	}
 }
 
 // If this fails, a renewal waits among the busy callers, or a caller gets ahead because the node has kept it waiting.
@@ -243,7 +259,7 @@ func TestLaneFollowsFromActivity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var a activity
 		check := func(what string, want inputLane) {
-			if got := a.laneOfRead(); got != want {
+			if got := a.laneOfRead(1500); got != want {
 				t.Errorf("%s is in lane %d, want %d", what, got, want)
 			}
 			a.note()
@@ -258,5 +274,9 @@ func TestLaneFollowsFromActivity(t *testing.T) {
 		time.Sleep(minRest)
 		a.note()
 		check("a read at once after a late response", busyLane)
+		time.Sleep(minRest)
+		if got := a.laneOfRead(16 << 10); got != bulkLane {
+			t.Errorf("a full record of TLS is in lane %d, want %d", got, bulkLane)
+		}
 	})
 }

@@ -127,7 +127,6 @@ func Start(o Options) (_ *Server, err error) {
 	bounded := newBoundedListener(listener, o.MaxConnections, o.MaxFromAddress, o.TrustedProxies)
 	bounded.onSurplus = func(limit string) { s.Node.Troubles().Report(log, trouble.Connections, "", "reason", limit) }
 	bounded.handshakes.onOverload = func() { s.Node.Troubles().Report(log, trouble.Handshakes, "") }
-	bounded.intake.wakeups = s.Node.WatchWakeups
 	bounded.intake.onOverload = func() { s.Node.Troubles().Report(log, trouble.Processor, "") }
 	protected := &protections{node: s.Node, options: &o}
 	cfg.Node, cfg.Metrics, cfg.SettingProblems = s.Node, append(bounded.metrics(), protected), protected.problems

@@ -194,6 +194,7 @@ func (s *Watches) sendEvents(stream *eventStream, c *call.Call, watcher *watch.W
 		select {
 		case <-expired:
 		case <-watcher.Ready():
+			admit.AwaitWatchTurn(c.Context())
 		case <-s.Draining.Done():
 		case <-c.Context().Done():
 			return
