@@ -71,6 +71,8 @@ func (n *Node) ServePeer(ctx context.Context, from raftfix.ServerID, method byte
 	case roster.MethodDiskFull:
 		n.disk.noteOtherFull()
 		return nil, nil
+	case roster.MethodPresence:
+		return n.departure.Serve(), nil
 	case roster.MethodAudit:
 		return n.comparer.Serve(), nil
 	}

@@ -46,6 +46,7 @@ type Node struct {
 	restorer   *restorer
 	changes    *memberChanges
 	transfers  *raftfix.Transfers
+	departure  *duties.Departure
 
 	// What it does by itself.
 	leader      *leader
@@ -124,6 +125,7 @@ func newNode(cfg Config) *Node {
 		life:     life, members: members, peers: peers, store: store, proposer: n.proposer,
 		transfers: n.transfers, heartbeat: heartbeat, rtt: cfg.RTT, log: log,
 	}
+	n.departure = &duties.Departure{Life: life, Members: members, Peers: peers, Store: store, Age: n.Age, Heartbeat: heartbeat, Log: log}
 
 	n.commits = &duties.CommitWatch{
 		Life: life, Members: members, Store: store, Unproven: n.proposer.unproven.Load, Heartbeat: heartbeat, Log: log,
@@ -295,6 +297,10 @@ func (n *Node) Transfer(ctx context.Context, name string) error { return n.chang
 func (n *Node) FinalizeUpgrade(ctx context.Context, by fsm.Who) (before uint64, err error) {
 	return n.changes.finalize(ctx, by)
 }
+
+// PrepareStop tells the other voters not to count on this node. While they have no majority without it,
+// it first waits for up to limit. It does not wait if the majority is already lost, or if all nodes stop.
+func (n *Node) PrepareStop(limit time.Duration) { n.departure.Await(limit) }
 
 // HandOver transfers leadership to another voter, if this node leads and one responds. It returns when
 // the others have had time to notice, and takes no longer than six of Raft's election timeouts.

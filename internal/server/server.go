@@ -44,6 +44,7 @@ type Options struct {
 	Insecure         bool                            // serve clients on a network without TLS or access control, too
 	TerraformLockTTL time.Duration                   // see httpapi.Config
 	RevocationLimit  time.Duration                   // see httpapi.Config
+	StopWait         time.Duration                   // see cluster.Node.PrepareStop
 	Node             cluster.Config                  // HTTPAddress follows from HTTP if it is empty
 	DroppedLogLines  func() uint64                   // nil for none
 	AuditLog         httpapi.AuditLog                // nil for none
@@ -63,6 +64,7 @@ type Server struct {
 	Node *cluster.Node
 
 	log          hclog.Logger
+	stopWait     time.Duration
 	certificates *certificates // nil without TLS
 	handler      *httpapi.Handler
 	http         *http.Server // for clients
@@ -90,7 +92,7 @@ func Start(o Options) (_ *Server, err error) {
 	if o.Node.Logger == nil {
 		o.Node.Logger = hclog.NewNullLogger()
 	}
-	s := &Server{URL: o.Node.HTTPAddress, log: o.Node.Logger, served: make(chan error, 3)}
+	s := &Server{URL: o.Node.HTTPAddress, log: o.Node.Logger, stopWait: o.StopWait, served: make(chan error, 3)}
 	log := s.log.Named("http")
 	cfg := httpapi.Config{
 		Logger: s.log, Hosts: o.Hosts, OwnHosts: hostNames(o.HTTP, o.Node.RaftBind, o.Node.RaftAdvertise),
@@ -247,7 +249,11 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	limit := stopLimit
 	select {
 	case <-ctx.Done():
+		s.Node.PrepareStop(s.stopWait)
 		s.log.Info("leaving")
+		if err = s.Node.Err(); err != nil { // it has stopped by itself meanwhile
+			limit = failLimit
+		}
 	case <-s.Node.Done():
 		err, limit = s.Node.Err(), failLimit
 	case err = <-s.served:

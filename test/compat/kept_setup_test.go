@@ -144,7 +144,7 @@ func sampleSettings(d *desk) map[string]string {
 		"name": "n1", "data": d.path("data"), "http": "127.0.0.1:0", "raft": "127.0.0.1:0", "role": "voter",
 		"max-connections": "500", "max-per-address": "400", "insecure-allow-plaintext": "false",
 		"allow-hosts": "[kv.example, 192.0.2.1]", "trusted-proxies": "192.0.2.0/24",
-		"revocation-limit": "4m", "terraform-lock-ttl": "2h", "raft-rtt": "12ms",
+		"revocation-limit": "4m", "terraform-lock-ttl": "2h", "raft-rtt": "12ms", "stop-wait": "1m",
 		"snapshot-interval": "2s", "snapshot-entries": "5000", "storage-low": "1048576",
 		"backup-dir": d.path("backups"), "backup-interval": "1s", "backup-keep": "1", "backup-command": "cp {} " + d.path("copy"),
 		"backup-recipient": "[age1fww68evgwfnxgdzmhtwd4kzdnyw5kxxynjlsw70mdlttlxjjtp7seqrk6j]",

@@ -1,5 +1,5 @@
 // Package duties has the checks that a leader makes by itself: that it can commit, that tokens never repeat, that
-// the replicas agree, and that expired credentials are removed.
+// the replicas agree, and that expired credentials are removed. It also decides when a voter may stop.
 package duties
 
 import (

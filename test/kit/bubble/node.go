@@ -22,7 +22,7 @@ import (
 const httpPort = 8700
 
 // Node is one node. Its client sends each request once, from the machine Clients. Only one goroutine may
-// start and stop nodes, or wait for them.
+// start and stop a node, or wait for it.
 type Node struct {
 	harness.Client
 	Name string

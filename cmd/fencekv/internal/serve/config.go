@@ -41,6 +41,7 @@ type serveConfig struct {
 	insecure      bool              // serve a network without TLS or access control
 	revoked       time.Duration     // for which credentials count at a node that is out of date
 	terraformTTL  time.Duration     // of the locks of Terraform states; 0 for no end
+	stopWait      time.Duration     // for which a stop may wait for other voters
 	secret        string            // file with the first secret of a new cluster; empty to make one
 	keyFile       string            // with the keys of an encrypted data directory; empty for a plain one
 	clientSecrets clientSecretsFile // empty for none
@@ -90,6 +91,7 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.DurationVar(&c.revoked, "revocation-limit", 5*time.Minute, "how long a node that is out of date still accepts credentials; 0 for no limit")
 	f.DurationVar(&c.terraformTTL, "terraform-lock-ttl", 0, "how long the lock of a Terraform state lasts (default: until it is unlocked)")
 	f.DurationVar(&c.node.RTT, "raft-rtt", node.RTT, "unit of time between nodes; a leader is replaced after 50 of them without a heartbeat")
+	f.DurationVar(&c.stopWait, "stop-wait", 0, "how long the node keeps serving after SIGTERM while the others have no majority without it (default: it stops at once)")
 	f.DurationVar(&c.node.SnapshotInterval, "snapshot-interval", node.SnapshotInterval, "how often to check whether a snapshot is due")
 	f.Uint64Var(&c.node.SnapshotEntries, "snapshot-entries", node.SnapshotEntries, "least `number` of log entries between snapshots")
 	f.Var(newSizeFlag(&c.node.StorageLow, 128<<20), "storage-low", "free `bytes` on disk below which the node counts as full; 0 for no mark")
@@ -213,6 +215,8 @@ func (c *serveConfig) validate() error {
 		return fmt.Errorf("--snapshot-interval %s must be at least 5ms", n.SnapshotInterval)
 	case c.revoked < 0:
 		return fmt.Errorf("--revocation-limit %s must not be negative", c.revoked)
+	case c.stopWait < 0:
+		return fmt.Errorf("--stop-wait %s must not be negative", c.stopWait)
 	case c.terraformTTL != 0 && (c.terraformTTL < time.Second || c.terraformTTL > 365*24*time.Hour):
 		return fmt.Errorf("--terraform-lock-ttl %s must be 1s to 8760h, or 0 for no expiry", c.terraformTTL)
 	case n.SnapshotEntries == 0:

@@ -160,6 +160,7 @@ func TestServeConfigRefusals(t *testing.T) {
 		"name":                 {args: []string{"--name", "N 1"}, words: []string{"--name"}},
 		"join":                 {args: []string{"--join", "b:1"}, words: []string{"--join"}},
 		"rtt":                  {args: []string{"--raft-rtt", "2s"}, words: []string{"--raft-rtt"}},
+		"negative wait":        {args: []string{"--stop-wait", "-1s"}, words: []string{"--stop-wait", "negative"}},
 		"log level":            {args: []string{"--log-level", "loud"}, words: []string{"--log-level"}},
 		"history":              {args: []string{"--history", "65"}, words: []string{"--history"}},
 		"max value":            {args: []string{"--max-value", "1048577"}, words: []string{"--max-value"}},

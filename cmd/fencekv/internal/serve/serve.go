@@ -112,10 +112,10 @@ func noteHangups(logger hclog.Logger) (stop func()) {
 }
 
 func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *logQueue, stdout io.Writer) error {
+	running, stop := context.WithCancel(context.Background()) // also while the node shuts down
+	defer stop()
 	var duties []*sideDuty
 	if cfg.pprof != "" {
-		running, stop := context.WithCancel(context.Background()) // also while the node shuts down
-		defer stop()
 		duties = append(duties, profilesDuty(running, cfg.pprof, logger))
 	}
 	for flag, path := range cfg.paths() {
@@ -127,7 +127,7 @@ func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *log
 	available := memory.Available()
 	logger.Info("memory", "available", available, "runtime_limit", memory.LimitRuntime(available))
 	packing.From(packing.LargeStore)
-	o.OnReplayed = paceCollector(ctx, available)
+	o.OnReplayed = paceCollector(running, available)
 	var err error
 	if o.HTTP, err = client.NewTransport(client.TLSFiles{CA: cfg.tlsCA}); err != nil {
 		return fmt.Errorf("--tls-ca: %w", err)
@@ -152,7 +152,7 @@ func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *log
 	options := server.Options{
 		HTTP: cfg.http, MaxConnections: cfg.most, MaxFromAddress: cfg.mostFrom, TLS: cfg.tls, NodeTLS: cfg.nodeTLS,
 		Hosts: cfg.hosts, AdminSecret: adminSecret, Insecure: cfg.insecure, RevocationLimit: cfg.revoked,
-		TerraformLockTTL: cfg.terraformTTL, TrustedProxies: cfg.proxies,
+		TerraformLockTTL: cfg.terraformTTL, TrustedProxies: cfg.proxies, StopWait: cfg.stopWait,
 		Node: o, DroppedLogLines: queue.dropped.Load, SettingProblems: cfg.problems,
 	}
 	if cfg.auditLog != "" {

@@ -1,0 +1,138 @@
+package duties
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
+	"github.com/fencekv/fencekv/cluster/internal/machine"
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+	"github.com/fencekv/fencekv/cluster/internal/roster"
+	"github.com/fencekv/fencekv/cluster/transport"
+)
+
+// presence says whether a node that wants to stop can count on another voter. The numbers are the
+// responses to MethodPresence.
+type presence uint64
+
+const (
+	staying presence = iota
+	waiting          // it wants to stop, but will ask the others first
+	leaving          // it is asking the others now, or has decided to stop
+	behind           // it stays, but has not caught up with a leader
+	silent           // never sent
+)
+
+// Both ages are in heartbeat timeouts, of at least leastUnit.
+const (
+	behindAge  = 2  // from which others don't count on a node
+	uselessAge = 20 // from which a node is part of no majority; longer than an election
+	leastUnit  = 500 * time.Millisecond
+)
+
+// Departure delays the stop of a voter without which the cluster would lose its majority.
+type Departure struct {
+	Life      *lifetime.Lifetime
+	Members   *roster.Membership
+	Peers     *roster.Peers
+	Store     *machine.Store
+	Age       func() time.Duration // see Node.Age
+	Heartbeat time.Duration
+	Log       hclog.Logger
+
+	own atomic.Uint64 // staying, waiting or leaving
+}
+
+// Await returns when the majority no longer depends on this node, or after limit.
+func (d *Departure) Await(limit time.Duration) {
+	ctx, cancel := context.WithTimeout(d.Life.Ctx, limit)
+	defer cancel()
+	defer d.own.Store(uint64(leaving))
+	for round := 0; ctx.Err() == nil; round++ {
+		// This comes before the questions, so that two nodes never both count on the other.
+		d.own.Store(uint64(leaving))
+		needed, missing := d.isNeeded(ctx)
+		if !needed {
+			return
+		}
+		d.own.Store(uint64(waiting))
+		if round == 0 {
+			d.Log.Warn("this node keeps serving, because the others have no majority without it", "waits_for", missing, "limit", limit)
+		}
+		select {
+		case <-time.After(d.unit() + rand.N(2*d.unit())): // the jitter lets one of two nodes go first
+		case <-d.Life.Done:
+			return
+		case <-ctx.Done():
+		}
+	}
+	if limit > 0 {
+		d.Log.Warn("--stop-wait is over, so this node stops although the others have no majority without it")
+	}
+}
+
+// Serve responds to MethodPresence.
+func (d *Departure) Serve() []byte {
+	own := presence(d.own.Load())
+	if own != leaving && d.Age() > behindAge*d.unit() {
+		own = behind
+	}
+	return roster.EncodeNumber(uint64(own))
+}
+
+// isNeeded reports whether waiting keeps a majority alive. It also names the voters that it can't count on.
+func (d *Departure) isNeeded(ctx context.Context) (needed bool, missing []string) {
+	voters := d.Members.Voters()
+	others := slices.DeleteFunc(slices.Clone(voters), func(s raftfix.Server) bool { return s.ID == d.Members.Self })
+	votes := len(others) < len(voters)
+	if !votes || len(others) == 0 || d.Age() > uselessAge*d.unit() {
+		return false, nil
+	}
+	count := map[presence]int{}
+	for i, p := range roster.AskAll(others, func(s raftfix.Server) presence { return d.ask(ctx, s) }) {
+		count[p]++
+		if p != staying && p != waiting {
+			missing = append(missing, raftfix.NameOf(others[i].ID))
+		}
+	}
+	hasMajority := count[staying]+count[waiting] > len(voters)/2
+	// If the whole cluster is being stopped, nobody will come back. Silence alone doesn't show that.
+	allStop := count[staying]+count[behind] == 0 && count[waiting]+count[leaving] > 0
+	return !hasMajority && !allStop, missing
+}
+
+func (d *Departure) ask(ctx context.Context, s raftfix.Server) presence {
+	ctx, cancel := context.WithTimeout(ctx, 4*d.unit())
+	defer cancel()
+	p, err := d.Peers.AskNumber(ctx, s, roster.MethodPresence)
+	if _, refused := errors.AsType[*transport.RemoteError](err); refused {
+		return d.askOlder(ctx, s)
+	}
+	if err != nil {
+		return silent
+	}
+	return presence(p)
+}
+
+// askOlder is ask for releases up to 0.9.0, which don't know MethodPresence. Such a voter counts if it
+// soon has all entries that this node has applied by now.
+func (d *Departure) askOlder(ctx context.Context, s raftfix.Server) presence {
+	own := d.Store.Head.Load().Index
+	for {
+		applied, err := d.Peers.AskNumber(ctx, s, roster.MethodApplied)
+		if err == nil && applied >= own {
+			return staying
+		}
+		if err != nil || !d.Life.Pause(d.unit()/10) {
+			return behind
+		}
+	}
+}
+
+func (d *Departure) unit() time.Duration { return max(d.Heartbeat, leastUnit) }
