@@ -90,8 +90,14 @@ serviceAccount:
 # podSecurityContext: {runAsUser: null, runAsGroup: null, fsGroup: null}
 # securityContext: {readOnlyRootFilesystem: true} # of the container
 
+# With RollingUpdate, Helm refuses an upgrade that would restart a pod which the majority needs. With
+# OnDelete, a pod is replaced only when you delete it.
+updateStrategy: RollingUpdate
+
 separateMachines: true # false lets pods share a machine, for trying things out
 stopDelaySeconds: 10 # how long a pod keeps serving while load balancers forget it
+stopWaitSeconds: 300 # how much longer at most, while the others have no majority without it
+priorityClassName: "" # an existing PriorityClass, so that less important pods are evicted first
 nodeSelector: {}
 affinity: {} # separateMachines adds its rule to these
 tolerations: []

@@ -14,6 +14,7 @@ spec:
     - {name: https, port: 8700, targetPort: https}
 ---
 # Gives each pod its DNS name. The nodes must find each other before they can become ready.
+# With publishNotReadyAddresses, a terminating pod also keeps its name.
 apiVersion: v1
 kind: Service
 metadata:

@@ -7,6 +7,8 @@ kind: StatefulSet
 metadata:
   name: fencekv
   namespace: fencekv
+  annotations:
+    checksum/pods: "eb4dc0f6f192d3e224d3a2f78ba19b3f4b243c469e69eefbae52adf2ef44111e" # tells the chart whether an upgrade restarts the pods
 spec:
   replicas: 3
   serviceName: fencekv-peers
@@ -26,7 +28,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # their variables would begin with FENCEKV_, like the settings
-      terminationGracePeriodSeconds: 55 # preStop, then a leader hands over and stops
+      terminationGracePeriodSeconds: 355 # preStop, FENCEKV_STOP_WAIT, then a leader hands over and stops
       securityContext:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
@@ -83,6 +85,9 @@ spec:
             - name: FENCEKV_ENCRYPTION_KEY_FILE
               valueFrom:
                 secretKeyRef: {name: fencekv-key, key: path, optional: true}
+            # Updates ignore the disruption budget, so a node waits while the majority needs it.
+            # Images up to 0.9.0 ignore this variable, but would refuse the flag.
+            - {name: FENCEKV_STOP_WAIT, value: 300s}
             # For commands in kubectl exec.
             - {name: FENCEKV_ADDR, value: "https://localhost:8700"}
             - {name: FENCEKV_CACERT, value: /tls/ca.crt}
@@ -99,11 +104,13 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 300
+            terminationGracePeriodSeconds: 55
           livenessProbe: # not /readyz, because a restart does not bring a majority back
             httpGet: {scheme: HTTPS, port: https, path: /healthz}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 55 # a node that hangs gets no time to wait
           readinessProbe:
             httpGet: {scheme: HTTPS, port: https, path: /readyz}
             # Lets DNS caches forget a pod's old address before the next pod stops. Evictions ignore

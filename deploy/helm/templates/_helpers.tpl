@@ -13,6 +13,10 @@ What is probably a mistake, but can't be refused, or nothing. Helm hides the not
 helm template shows none, so the Service also has this as an annotation.
 */}}
 {{- define "fencekv.warning" -}}
+{{- list (include "fencekv.subchartWarning" .) (include "fencekv.memoryWarning" .) | compact | join "\n" -}}
+{{- end -}}
+
+{{- define "fencekv.subchartWarning" -}}
 {{- if eq (toString .Values.enabled) "false" -}}
   {{- print "The value enabled is false, but fencekv is installed. It takes effect only as the condition of a dependency in the parent's Chart.yaml." -}}
 {{- else if and (contains "/charts/" .Template.BasePath) (not .Values.name) -}}

@@ -1,20 +1,45 @@
 {{- $name := include "fencekv.name" . -}}
-{{- $keySecret := .Values.encryption.secret | default (print $name "-key") | toYaml -}}
+{{- $pod := include "fencekv.podTemplate" . -}}
+{{- $checksum := fromYaml $pod | toJson | sha256sum -}}
+{{- $strategy := .Values.updateStrategy | default "RollingUpdate" -}}
+{{- if eq $strategy "RollingUpdate" -}}
+  {{- include "fencekv.checkUpgrade" (list . $checksum) -}}
+{{- end -}}
 # Nodes with TLS and access control. setup.sh makes the Secrets. See docs/setup/kubernetes.md.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   {{- include "fencekv.metadata" . | nindent 2 }}
+  annotations:
+    checksum/pods: {{ quote $checksum }} # tells the chart whether an upgrade restarts the pods
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ $name }}-peers
   podManagementPolicy: Parallel # no node becomes ready alone
   updateStrategy:
-    type: RollingUpdate
+    type: {{ $strategy }}
   selector:
     matchLabels:
       {{ include "fencekv.label" . }}
   template:
+    {{- $pod }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ toYaml . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ .Values.storage.size }}}
+
+{{- define "fencekv.podTemplate" -}}
+{{- $name := include "fencekv.name" . -}}
+{{- $keySecret := .Values.encryption.secret | default (print $name "-key") | toYaml -}}
+{{- /* With --reuse-values, an upgrade from 0.9.0 lacks this value. */ -}}
+{{- $stopWait := hasKey .Values "stopWaitSeconds" | ternary .Values.stopWaitSeconds 300 | int -}}
+{{- $stopTime := add .Values.stopDelaySeconds 45 }}
     metadata:
       labels:
         {{ include "fencekv.label" . }}
@@ -36,7 +61,10 @@ spec:
       {{- end }}
       automountServiceAccountToken: false
       enableServiceLinks: false # their variables would begin with FENCEKV_, like the settings
-      terminationGracePeriodSeconds: {{ add .Values.stopDelaySeconds 45 }} # preStop, then a leader hands over and stops
+      terminationGracePeriodSeconds: {{ add $stopTime $stopWait }} # preStop, FENCEKV_STOP_WAIT, then a leader hands over and stops
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ toYaml . }}
+      {{- end }}
       securityContext:
         {{- include "fencekv.podSecurityContext" . | nindent 8 }}
       {{- with .Values.image.pullSecrets }}
@@ -108,6 +136,9 @@ spec:
               valueFrom:
                 secretKeyRef: {name: {{ $keySecret }}, key: path, optional: true}
             {{- end }}
+            # Updates ignore the disruption budget, so a node waits while the majority needs it.
+            # Images up to 0.9.0 ignore this variable, but would refuse the flag.
+            - {name: FENCEKV_STOP_WAIT, value: {{ $stopWait }}s}
             # For commands in kubectl exec.
             - {name: FENCEKV_ADDR, value: "https://localhost:8700"}
             - {name: FENCEKV_CACERT, value: /tls/ca.crt}
@@ -124,11 +155,13 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 300
+            terminationGracePeriodSeconds: {{ $stopTime }}
           livenessProbe: # not /readyz, because a restart does not bring a majority back
             httpGet: {scheme: HTTPS, port: https, path: /healthz}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: {{ $stopTime }} # a node that hangs gets no time to wait
           readinessProbe:
             httpGet: {scheme: HTTPS, port: https, path: /readyz}
             # Lets DNS caches forget a pod's old address before the next pod stops. Evictions ignore
@@ -161,13 +194,4 @@ spec:
         - name: secret-{{ $i }}
           secret: {secretName: {{ toYaml $secret }}, defaultMode: 0440}
         {{- end }}
-  volumeClaimTemplates:
-    - metadata:
-        name: data
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
-        storageClassName: {{ toYaml . }}
-        {{- end }}
-        resources:
-          requests: {storage: {{ .Values.storage.size }}}
+{{- end }}

@@ -106,6 +106,28 @@ func TestChartLimitsName(t *testing.T) {
 	}
 }
 
+// If this fails, a store outgrows its pods without a warning, or sound values get one.
+func TestChartWarnsOfMemory(t *testing.T) {
+	c := newChart(t)
+	for _, row := range []struct{ memory, maxSize, want string }{
+		{"256Mi", "268435456", "to 1792Mi. Or set settings.max-size to 36MiB"},
+		{"256Mi", "36MiB", ""},
+		{"128Mi", "32Mi", ""},
+		{"1.5Gi", "256Mi", ""},
+		{"1.5G", "256Mi", "enough for 204 MiB"},
+		{"2147483648", "1GiB", "enough for 292 MiB"},
+		{"'1e9'", "1GB", "enough for 136 MiB"},
+		{"null", "1GiB", ""},
+		{"256Mi", "null", ""},
+	} {
+		m, _ := c.render(fmt.Sprintf("{resources: {limits: {memory: %s}}, settings: {max-size: %s}}", row.memory, row.maxSize))
+		got := m.services["kv"].Annotations["fencekv.io/warning"]
+		if (got == "") != (row.want == "") || !strings.Contains(got, row.want) {
+			t.Errorf("%+v: the warning is %q", row, got)
+		}
+	}
+}
+
 // rounds returns the good or the bad values of limits in a few sets, so that Helm runs only a few times.
 func rounds(good bool) (all []map[string]any) {
 	for path, limit := range limits {

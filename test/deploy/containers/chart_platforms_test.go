@@ -5,6 +5,7 @@ package containers
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -119,18 +120,43 @@ podAnnotations: {team: "1"}`,
 	} {
 		want := old.objects(values)
 		for how, now := range map[string]chart{"new defaults": c, "--reuse-values": reused} {
-			if diff := cmp.Diff(want, now.objects(values)); diff != "" {
+			if diff := cmp.Diff(want, withoutAdditions(t, now.objects(values))); diff != "" {
 				t.Errorf("%s\nwith %s (-0.6.0 +now):\n%s", values, how, diff)
 			}
 		}
 	}
 
 	const nested = "fencekv: {image: {tag: same}}"
-	got := c.inParent().objects(nested)
-	delete(field(got, "Service/kv metadata").(map[string]any), "annotations") // the warning
+	got := withoutAdditions(t, c.inParent().objects(nested))
 	if diff := cmp.Diff(old.inParent().objects(nested), got); diff != "" {
 		t.Errorf("as a subchart (-0.6.0 +now):\n%s", diff)
 	}
+}
+
+// withoutAdditions removes the warnings, and what keeps the majority in an upgrade. Kubernetes lets all
+// of these fields change.
+func withoutAdditions(t *testing.T, objects map[string]any) map[string]any {
+	const grace = "terminationGracePeriodSeconds"
+	for _, object := range objects {
+		metadata := field(object, "metadata").(map[string]any)
+		annotations, _ := metadata["annotations"].(map[string]any)
+		delete(annotations, "fencekv.io/warning")
+		delete(annotations, "checksum/pods")
+		if len(annotations) == 0 {
+			delete(metadata, "annotations")
+		}
+		pod, ok := field(object, "spec template spec").(map[string]any)
+		if !ok {
+			continue
+		}
+		checkFields(t, pod, map[string]string{grace: "355"})
+		node := pod["containers"].([]any)[0].(map[string]any)
+		pod[grace] = field(node, "livenessProbe "+grace)
+		delete(node["livenessProbe"].(map[string]any), grace)
+		delete(node["startupProbe"].(map[string]any), grace)
+		node["env"] = slices.DeleteFunc(node["env"].([]any), func(v any) bool { return field(v, "name") == "FENCEKV_STOP_WAIT" })
+	}
+	return objects
 }
 
 // If this fails, an application can't switch the store off, or shares its name and labels unawares.

@@ -122,6 +122,9 @@ secretEnv: [bucket]
 secretFiles: [sign-on]
 separateMachines: false
 stopDelaySeconds: 30
+stopWaitSeconds: 100
+updateStrategy: OnDelete
+priorityClassName: "1000"
 nodeSelector: {disk: ssd}
 tolerations: [{key: store, operator: Exists}]
 podAnnotations: {team: "1"}`)
@@ -145,12 +148,15 @@ podAnnotations: {team: "1"}`)
 		"Secrets":      {map[string]string{"/tls": "cert", "/admin": "boss", "/key": "disk", "/secrets/sign-on": "sign-on"}, mounted},
 		"hosts":        {true, slices.Contains(args, "--allow-hosts=kv,kv.staging,kv.staging.svc,kv.staging.svc.cluster.local,kv.example")},
 		"affinity":     {true, pod.Spec.Affinity == nil},
-		"time to stop": {[]int64{30, 75}, []int64{stopDelay(node), *pod.Spec.TerminationGracePeriodSeconds}},
+		"time to stop": {[]int64{30, 175}, []int64{stopDelay(node), *pod.Spec.TerminationGracePeriodSeconds}},
+		"time to hang": {int64(75), *node.LivenessProbe.TerminationGracePeriodSeconds},
+		"strategy":     {"OnDelete", string(m.set.Spec.UpdateStrategy.Type)},
+		"priority":     {"1000", pod.Spec.PriorityClassName},
 		"machines":     {map[string]string{"disk": "ssd"}, pod.Spec.NodeSelector},
 		"tolerations":  {[]core.Toleration{{Key: "store", Operator: "Exists"}}, pod.Spec.Tolerations},
 		"annotation":   {"1", pod.Annotations["team"]},
 		"environment": {map[string]string{
-			"POD_NAME": "kv-4", "POD_IP": "10.0.0.4", "BUCKET": "b",
+			"POD_NAME": "kv-4", "POD_IP": "10.0.0.4", "BUCKET": "b", "FENCEKV_STOP_WAIT": "100s",
 			"FENCEKV_ADDR": "https://localhost:8700", "FENCEKV_CACERT": "/tls/ca.crt", "FENCEKV_ENCRYPTION_KEY_FILE": "/key/data.key",
 			"FENCEKV_BACKUP_DIR": "/data", "FENCEKV_BACKUP_INTERVAL": "1h", "FENCEKV_BACKUP_KEEP": "48",
 			"FENCEKV_BACKUP_RECIPIENT": recipient + "," + recipient, "FENCEKV_BACKUP_COMMAND": `cp {} '/mnt/a b' && echo "$?"`,
@@ -171,13 +177,16 @@ podAnnotations: {team: "1"}`)
 
 // If this fails, a node gets an empty setting, which looks like a protection that was lost on the way.
 func TestChartLeavesOutWhatIsOff(t *testing.T) {
-	m, _ := newChart(t).render("{encryption: {required: false}, backups: {enabled: false}}")
+	m, _ := newChart(t).render("{encryption: {required: false}, backups: {enabled: false}, stopWaitSeconds: 0}")
 	env, args, err := m.environment(m.set.Spec.Template.Spec.Containers[0], "kv-0", "10.0.0.1")
 	check(t, err)
 	for name, value := range env {
 		if value == "" || strings.Contains(name, "ENCRYPTION") || strings.Contains(name, "BACKUP") {
 			t.Errorf("the node gets %s=%s", name, value)
 		}
+	}
+	if got := env["FENCEKV_STOP_WAIT"]; got != "0s" {
+		t.Errorf("the node waits for %s", got)
 	}
 	for _, arg := range args {
 		if strings.HasSuffix(arg, "=") {
@@ -214,6 +223,7 @@ func TestChartRefuses(t *testing.T) {
 		"serviceAccount: {annotations: {role: backups}}":   "serviceAccount.create",
 		"settings: {pprof: 'localhost:8700'}":              "pprof",
 		"tls: {certManager: {privateKey: {size: 2048}}}":   "size",
+		"stopWaitSeconds: -1":                              "stopWaitSeconds",
 		"name: kv.shop":                                    "can't name a Service",
 	} {
 		_, err := c.try("kv", "staging", values)
@@ -280,7 +290,7 @@ func TestChartKeepsUp(t *testing.T) {
 	// The chart has other values for these, or they can't be the same for all pods.
 	got := strings.Fields(`config name data encryption-key-file http tls-cert tls-key tls-ca insecure-allow-plaintext
 		raft advertise-http advertise-raft allow-hosts peer-cert peer-ca peers join role join-secret-file admin-secret-file
-		backup-dir backup-interval backup-keep backup-command backup-recipient`)
+		backup-dir backup-interval backup-keep backup-command backup-recipient stop-wait`)
 	for name := range schema.Properties.Settings.Properties {
 		got = append(got, name)
 	}

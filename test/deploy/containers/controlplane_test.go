@@ -70,7 +70,7 @@ func startControlPlane(t *testing.T, kubernetes *counterparts.Counterpart) *cont
 	kubernetes.Met(t, running.GitVersion)
 
 	c.start(kubernetes.Program("kube-controller-manager"), `--kubeconfig=config --secure-port=0 --leader-elect=false
-		--controllers=statefulset,garbagecollector,namespace,serviceaccount,pvc-protection`)
+		--controllers=statefulset,garbagecollector,namespace,serviceaccount,pvc-protection,endpointslice`)
 	harness.Await(t, "the controllers", func() bool {
 		return c.call(http.MethodGet, "/api/v1/namespaces/default/serviceaccounts/default", nil, nil) == nil
 	})

@@ -37,6 +37,7 @@ type kubelet struct {
 	containers map[string]*container // by the name of the pod
 	problems   map[string]error      // the last reason why a pod didn't start
 	started    int                   // each start gets another address
+	held       string                // the pod that must not start
 }
 
 type container struct {
@@ -195,6 +196,9 @@ mount --bind /proc proc
 exec env -i PATH="$PATH" "$@"`
 
 func (k *kubelet) start(pod *core.Pod) error {
+	if k.isHeld(pod.Name) {
+		return errors.New("the test keeps it down")
+	}
 	node, user := pod.Spec.Containers[0], pod.Spec.SecurityContext
 	c := &container{pod: pod.UID, address: fmt.Sprint(subnet, 10+k.started), began: time.Now(), exited: make(chan struct{})}
 	inputs, err := k.readInputs()
@@ -308,6 +312,19 @@ func (k *kubelet) container(pod string) *container {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.containers[pod]
+}
+
+// hold keeps a pod from starting, until the next call.
+func (k *kubelet) hold(pod string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.held = pod
+}
+
+func (k *kubelet) isHeld(pod string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.held == pod
 }
 
 // awaitProblem waits until a pod fails to start for this reason.

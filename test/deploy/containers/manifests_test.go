@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	apps "k8s.io/api/apps/v1"
 	core "k8s.io/api/core/v1"
@@ -144,7 +145,11 @@ func TestManifests(t *testing.T) {
 		"the store fits into the memory limit":  4*maxSize <= node.Resources.Limits.Memory().Value(),
 	}
 	facts["a pod serves until the Service has forgotten it"] = stopDelay(node) >= 10
-	facts["a node has time to stop after that"] = *pod.Spec.TerminationGracePeriodSeconds-stopDelay(node) >= 30
+	env, _, err := m.environment(node, "fencekv-0", "10.0.0.1")
+	check(t, err)
+	wait, err := time.ParseDuration(env["FENCEKV_STOP_WAIT"])
+	check(t, err)
+	facts["a node has time to stop after its wait"] = *pod.Spec.TerminationGracePeriodSeconds-stopDelay(node)-int64(wait.Seconds()) >= 30
 	for name, service := range m.services {
 		facts[name+" selects the pods"] = selects(service.Spec.Selector)
 		for _, port := range service.Spec.Ports {
