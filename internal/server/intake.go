@@ -65,7 +65,7 @@ func newIntake() *intake {
 
 func (in *intake) metric() prometheus.Collector {
 	return prometheus.NewCounterFunc(prometheus.CounterOpts{
-		Name: "fencekv_input_wait_seconds_total", Help: "Time that the input of clients has waited, because the node had no processor time for it.",
+		Name: "fencekv_input_wait_seconds_total", Help: "Time that requests and watchers have waited, because the node had no processor time for them.",
 	}, func() float64 { return float64(in.waitedMicros.Load()) / 1e6 })
 }
 

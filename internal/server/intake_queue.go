@@ -16,8 +16,9 @@ const (
 	// usualPlaces is how much input every lap takes from a lane. On a slow node, Raft waits for each: see `bench fleet`.
 	usualPlaces = 16
 	// bulkPlaces is that for bulkLane, where one read can bring fifty calls: see the load links of `bench overload`.
+	// Even 32 KiB a second more for each connection cost holders their locks there.
 	bulkPlaces = 1
-	// lapsPerRound is about how many laps a watcher waits at most. If it waited for many, writers would leave it behind.
+	// lapsPerRound is how many laps a watcher waits under steady writes. After many, those would leave it behind.
 	lapsPerRound = 8
 )
 

@@ -104,6 +104,9 @@ func (d *Departure) isNeeded(ctx context.Context) (needed bool, missing []string
 	hasMajority := count[staying]+count[waiting] > len(voters)/2
 	// If the whole cluster is being stopped, nobody will come back. Silence alone doesn't show that.
 	allStop := count[staying]+count[behind] == 0 && count[waiting]+count[leaving] > 0
+	if allStop && !hasMajority {
+		d.Log.Info("this node doesn't wait, because all voters that respond are stopping too")
+	}
 	return !hasMajority && !allStop, missing
 }
 
