@@ -1,5 +1,5 @@
 # For make campaign NAME=….
-.PHONY: simulations rollouts explore histories soak fuzz planted-bugs planted-builds durability memory mysql-memory access-checks attacks expiry live-servers fleet published watchers growth comparison freeze
+.PHONY: simulations rollouts explore histories soak fuzz planted-bugs planted-builds durability memory mysql-memory access-checks attacks expiry live-servers fleet kubelet published watchers growth comparison freeze
 
 # Each seed is a process, because a simulation keeps only one core busy, and a panic must not end the others.
 simulations: ## 200 seeds of the simulated cluster, or SEEDS, on all cores, or JOBS; keeps the output of failed seeds in bin/simulations/
@@ -68,6 +68,10 @@ live-servers: ## requests through HAProxy to registered servers, with a minute w
 
 fleet: ## a service of REPLICAS replicas, and all that goes wrong with a configuration; prints what served
 	$(GO) test ./test/system -run Fleet -count=1 -v -timeout 30m -args -replicas $(or $(REPLICAS),8) -outage $(or $(OUTAGE),1m)
+
+kubelet: $(BUILT) ## the chart and the recipe for a service under a real kubelet, in an emulated machine; needs root and QEMU. SKIP='leader|recipe' leaves out steps
+	test/kit/counterparts/install kubernetes-1.34 helm-4.2
+	cd test/deploy/containers && $(WITH_BINARY) $(GO) test -tags campaign -run TestRealKubelet $(if $(SKIP),-skip '/($(SKIP))') -count=1 -v -timeout 2h -args -releases
 
 published: ## two clusters publish, pause, restore and collect in one bucket, with SEEDS seeds
 	$(GO) test ./client/publish/test -run NoNamedFile -count=1 -timeout 30m -args -seeds $(or $(SEEDS),100)

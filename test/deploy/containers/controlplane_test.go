@@ -23,8 +23,8 @@ import (
 )
 
 // isolate runs the test again in new namespaces, and reports whether this is that second run. There
-// it can reach no other host, all ports are free, and no process outlives it.
-func isolate(t *testing.T) bool {
+// it can reach no other host, all ports are free, and no process outlives it. The flags are for that run.
+func isolate(t *testing.T, flags ...string) bool {
 	const marker = "FENCEKV_TEST_ISOLATED"
 	if os.Getenv(marker) != "" {
 		machine.Run(t, "sh", "-ec", "ip link set lo up; ip link add pods up type bridge; ip address add "+subnet+"1/24 dev pods")
@@ -32,22 +32,37 @@ func isolate(t *testing.T) bool {
 	}
 	cmd := exec.CommandContext(t.Context(), "unshare", "--net", "--pid", "--mount-proc", "--kill-child",
 		os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=20m", fmt.Sprint("-test.v=", testing.Verbose()))
+	cmd.Args = append(cmd.Args, flags...)
 	cmd.Env = append(cmd.Environ(), marker+"=1")
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
 	check(t, cmd.Run())
 	return false
 }
 
-// controlPlane is a real etcd, API server and controller manager. They listen only on loopback.
+// controlPlane is a real etcd, API server and controller manager. Call isolate first.
 type controlPlane struct {
 	t          *testing.T
 	dir, token string
 	client     *http.Client
 }
 
-const apiServer = "https://127.0.0.1:6443"
+const (
+	apiServer    = "https://127.0.0.1:6443"
+	serviceRange = "198.19.88.0/24"
+)
 
 func startControlPlane(t *testing.T, kubernetes *counterparts.Counterpart) *controlPlane {
+	c := startAPIServer(t, kubernetes, "")
+	c.start(kubernetes.Program("kube-controller-manager"), `--kubeconfig=config --secure-port=0 --leader-elect=false
+		--controllers=statefulset,garbagecollector,namespace,serviceaccount,pvc-protection,endpointslice`)
+	harness.Await(t, "the controllers", func() bool {
+		return c.call(http.MethodGet, "/api/v1/namespaces/default/serviceaccounts/default", nil, nil) == nil
+	})
+	return c
+}
+
+// startAPIServer starts no controllers. The flags override those of the API server.
+func startAPIServer(t *testing.T, kubernetes *counterparts.Counterpart, flags string) *controlPlane {
 	c := &controlPlane{t: t, dir: t.TempDir(), token: rand.Text()}
 	machine.Run(t, os.Getenv(harness.BinaryVariable), "tls", "init", c.dir, "--node", "api=localhost", "--client", "accounts")
 	check(t, os.WriteFile(filepath.Join(c.dir, "tokens"), []byte(c.token+",admin,admin,system:masters\n"), 0o600))
@@ -60,20 +75,14 @@ func startControlPlane(t *testing.T, kubernetes *counterparts.Counterpart) *cont
 
 	c.start("etcd", "--data-dir=etcd --listen-client-urls=http://127.0.0.1:2379 --advertise-client-urls=http://127.0.0.1:2379")
 	c.start(kubernetes.Program("kube-apiserver"), `--etcd-servers=http://127.0.0.1:2379 --bind-address=127.0.0.1
-		--advertise-address=`+subnet+`1 --endpoint-reconciler-type=none --service-cluster-ip-range=198.19.88.0/24
+		--advertise-address=`+subnet+`1 --endpoint-reconciler-type=none --service-cluster-ip-range=`+serviceRange+`
 		--tls-cert-file=nodes/api/cert.pem --tls-private-key-file=nodes/api/key.pem
 		--token-auth-file=tokens --authorization-mode=RBAC --service-account-issuer=https://kubernetes.default.svc.cluster.local
-		--service-account-key-file=clients/accounts/cert.pem --service-account-signing-key-file=clients/accounts/key.pem`)
+		--service-account-key-file=clients/accounts/cert.pem --service-account-signing-key-file=clients/accounts/key.pem `+flags)
 	harness.Await(t, "the API server", func() bool { return c.call(http.MethodGet, "/readyz", nil, nil) == nil })
 	var running struct{ GitVersion string }
 	check(t, c.call(http.MethodGet, "/version", nil, &running))
 	kubernetes.Met(t, running.GitVersion)
-
-	c.start(kubernetes.Program("kube-controller-manager"), `--kubeconfig=config --secure-port=0 --leader-elect=false
-		--controllers=statefulset,garbagecollector,namespace,serviceaccount,pvc-protection,endpointslice`)
-	harness.Await(t, "the controllers", func() bool {
-		return c.call(http.MethodGet, "/api/v1/namespaces/default/serviceaccounts/default", nil, nil) == nil
-	})
 	return c
 }
 

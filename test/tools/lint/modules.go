@@ -10,6 +10,9 @@ import (
 
 const staticcheck = "honnef.co/go/tools/cmd/staticcheck@v0.8.2"
 
+// tags adds the files that only a campaign compiles.
+const tags = "-tags=campaign"
+
 // heavyModule is skipped, because CI has no time to download and compile the OpenTelemetry Collector.
 const heavyModule = "test/tools/otelcol"
 
@@ -20,9 +23,9 @@ func checkModules(t tree) error {
 			return nil
 		}
 		fmt.Println("go vet and staticcheck in", module)
-		err := t.run("go vet", module, "go", "vet", "./...")
+		err := t.run("go vet", module, "go", "vet", tags, "./...")
 		if packages := t.packagesToCheck(module); len(packages) > 0 {
-			err = errors.Join(err, t.run("staticcheck", module, append([]string{"go", "run", staticcheck}, packages...)...))
+			err = errors.Join(err, t.run("staticcheck", module, append([]string{"go", "run", staticcheck, tags}, packages...)...))
 		}
 		return err
 	})
