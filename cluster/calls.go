@@ -72,7 +72,9 @@ func (n *Node) ServePeer(ctx context.Context, from raftfix.ServerID, method byte
 		n.disk.noteOtherFull()
 		return nil, nil
 	case roster.MethodPresence:
-		return n.departure.Serve(), nil
+		return n.departure.ServePresence(), nil
+	case roster.MethodReachRest:
+		return n.departure.ServeReachRest(ctx, from), nil
 	case roster.MethodAudit:
 		return n.comparer.Serve(), nil
 	}

@@ -106,6 +106,15 @@ func TestUpgradeFromEarlierReleases(t *testing.T) {
 	}
 }
 
+// If this fails, each pod of a rollback waits for all of --stop-wait, because it doesn't count on the older ones.
+func TestStopWaitBesideLastRelease(t *testing.T) {
+	u := startUpgrade(t, Last())
+	n := u.Nodes[0]
+	n.SetFlag("--stop-wait", "1h")
+	u.replace(n, thisBuild())
+	n.Stop()
+}
+
 // TestBackupsDuringUpgrade makes backups of an upgraded node with both builds, and restores them
 // through it. The old nodes must understand them, too.
 func TestBackupsDuringUpgrade(t *testing.T) {

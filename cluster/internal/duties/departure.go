@@ -77,13 +77,24 @@ func (d *Departure) Await(limit time.Duration) {
 	}
 }
 
-// Serve responds to MethodPresence.
-func (d *Departure) Serve() []byte {
+// ServePresence responds to MethodPresence.
+func (d *Departure) ServePresence() []byte {
 	own := presence(d.own.Load())
 	if own != leaving && d.Age() > behindAge*d.unit() {
 		own = behind
 	}
 	return roster.EncodeNumber(uint64(own))
+}
+
+// ServeReachRest responds to MethodReachRest.
+func (d *Departure) ServeReachRest(ctx context.Context, caller raftfix.ServerID) []byte {
+	ctx, cancel := context.WithTimeout(ctx, 2*d.unit())
+	defer cancel()
+	responds := func(s raftfix.Server) bool { return s.ID != caller && d.Peers.Responds(ctx, s) }
+	if _, reached := raftfix.Majority(d.Members.Voters(), responds); reached {
+		return roster.EncodeNumber(1)
+	}
+	return roster.EncodeNumber(0)
 }
 
 // isNeeded reports whether waiting keeps a majority alive. It also names the voters that it can't count on.
@@ -95,19 +106,43 @@ func (d *Departure) isNeeded(ctx context.Context) (needed bool, missing []string
 		return false, nil
 	}
 	count := map[presence]int{}
+	var current []raftfix.Server
 	for i, p := range roster.AskAll(others, func(s raftfix.Server) presence { return d.ask(ctx, s) }) {
 		count[p]++
-		if p != staying && p != waiting {
+		if p == staying || p == waiting {
+			current = append(current, others[i])
+		} else {
 			missing = append(missing, raftfix.NameOf(others[i].ID))
 		}
 	}
-	hasMajority := count[staying]+count[waiting] > len(voters)/2
+	hasMajority := len(current) > len(voters)/2
+	if hasMajority {
+		cutOff := d.findCutOff(ctx, current)
+		hasMajority, missing = len(current)-len(cutOff) > len(voters)/2, append(missing, cutOff...)
+	}
 	// If the whole cluster is being stopped, nobody will come back. Silence alone doesn't show that.
 	allStop := count[staying]+count[behind] == 0 && count[waiting]+count[leaving] > 0
 	if allStop && !hasMajority {
 		d.Log.Info("this node doesn't wait, because all voters that respond are stopping too")
 	}
 	return !hasMajority && !allStop, missing
+}
+
+// findCutOff names the voters that could not lead the rest. One that has just returned may have a new address,
+// which this node has found while another still has the old one in a cache.
+func (d *Departure) findCutOff(ctx context.Context, voters []raftfix.Server) (names []string) {
+	ctx, cancel := context.WithTimeout(ctx, 4*d.unit())
+	defer cancel()
+	for i, canLead := range roster.AskAll(voters, func(s raftfix.Server) bool {
+		reaches, err := d.Peers.AskNumber(ctx, s, roster.MethodReachRest)
+		_, isOlder := errors.AsType[*transport.RemoteError](err)
+		return reaches == 1 || isOlder
+	}) {
+		if !canLead {
+			names = append(names, raftfix.NameOf(voters[i].ID))
+		}
+	}
+	return names
 }
 
 func (d *Departure) ask(ctx context.Context, s raftfix.Server) presence {

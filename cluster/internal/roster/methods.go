@@ -31,6 +31,7 @@ const (
 	MethodAddresses = 22 // → the address of each member, as JSON
 	MethodDiskFull  = 23 // the caller has no space for its log
 	MethodPresence  = 24 // → whether the node has caught up, and whether it wants to stop
+	MethodReachRest = 25 // → 1 if the node reaches a majority of voters without the caller, or else 0
 )
 
 // PresenceLimit is how long a busy member may take to answer that it is there.

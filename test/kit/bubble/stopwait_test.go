@@ -12,7 +12,7 @@ import (
 	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
-const stopWait = 40 * time.Second
+const stopWait = time.Minute
 
 // startWaiting starts nodes with --stop-wait. It returns them with the leader first.
 func startWaiting(t *testing.T, size int) (*bubble.Cluster, []*bubble.Node) {
@@ -54,7 +54,7 @@ func checkExits(t *testing.T, exited chan *bubble.Node, want int) {
 	}
 }
 
-// If this fails, a restart ends the majority while another node is down or has not caught up.
+// If this fails, a restart ends the majority while another node is down, has not caught up or can't be reached.
 func TestStopWaitsForMissingVoter(t *testing.T) {
 	for i := range 2 { // the leader, and a follower
 		synctest.Test(t, func(t *testing.T) {
@@ -70,6 +70,13 @@ func TestStopWaitsForMissingVoter(t *testing.T) {
 			})
 			missing.Start()
 			writeFor(t, staying, 5*time.Second)
+			checkExits(t, exited, 0)
+
+			// Only the node that stops can reach it, as if the other one had its old address in a cache.
+			c.Net.SetRule(func(m sim.Message) (time.Duration, bool) {
+				return 0, m.From == staying.Name && m.To == missing.Name && !m.Answer
+			})
+			writeFor(t, staying, 8*time.Second)
 			checkExits(t, exited, 0)
 
 			c.Net.SetRule(nil)
