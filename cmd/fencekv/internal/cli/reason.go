@@ -3,6 +3,7 @@ package cli
 import (
 	"regexp"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -15,16 +16,20 @@ const maxFoldedReason = fsm.MaxReasonBytes - len("rollback to revision 184467440
 
 var emptyLine = regexp.MustCompile(`\n\s*\n`)
 
+// isControl reports whether the store refuses a character in a reason.
+func isControl(r rune) bool { return r < ' ' || r == 0x7f }
+
 // foldReason makes one line of a --reason that has several, such as a commit message. The store keeps only
-// one short line. A reason without a line break stays as it is.
+// one short line. A reason without a line break or another control character stays as it is.
 func foldReason(a *App, cmd *cobra.Command) error {
 	flag := cmd.Flag("reason")
-	if flag == nil || !strings.ContainsAny(flag.Value.String(), "\r\n") {
+	if flag == nil || !strings.ContainsFunc(flag.Value.String(), isControl) {
 		return nil
 	}
 	paragraphs := emptyLine.Split(strings.TrimSpace(flag.Value.String()), -1)
 	for i, p := range paragraphs {
-		paragraphs[i] = strings.Join(strings.Fields(p), " ")
+		words := strings.FieldsFunc(p, func(r rune) bool { return unicode.IsSpace(r) || isControl(r) })
+		paragraphs[i] = strings.Join(words, " ")
 	}
 	line := strings.Join(paragraphs, " | ")
 	if len(line) > maxFoldedReason {
