@@ -17,7 +17,8 @@ fi
 
 # It reads all lines, because a squash merge moves trailers into the middle of its message.
 shopt -s nocasematch
-while read -r name value; do
+while read -r line; do
+  read -r name value <<<"${line/:/: }"
   [[ -n $value ]] || continue # as a commit template leaves it
   case $name in
     Replace-Hotfix:) set -- "$@" "--replace-hotfix=$value" ;;

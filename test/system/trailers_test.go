@@ -7,17 +7,18 @@ import (
 	"testing"
 )
 
-// If this fails, the example's workflow can't revert an adopted hotfix, or takes a commit message for more than data.
+// If this fails, the example's workflow can't revert an adopted hotfix or rename all keys of a file. Or it takes a
+// commit message for more than data.
 func TestCompanyTrailers(t *testing.T) {
 	t.Parallel()
 	needTools(t, "git")
 	r := newRunner(t)
 	r.env = append(r.env, "BASE=pushed", "GIT_CONFIG_GLOBAL=/dev/null")
 	pipeline := "(" + applyStep(t, "stage") + ")\n" + workflowStep(t, "stage", "fencekv diff") + "\n" + applyStep(t, "release")
-	isRefused := func() {
+	isRefused := func(want string) {
 		t.Helper()
-		if output, err := r.shell(pipeline).CombinedOutput(); err == nil || !strings.Contains(string(output), "would revert a hotfix") {
-			t.Fatalf("got %v, want the refusal of a hotfix:\n%s", err, output)
+		if output, err := r.shell(pipeline).CombinedOutput(); err == nil || !strings.Contains(string(output), want) {
+			t.Fatalf("got %v, want a refusal with %q:\n%s", err, want, output)
 		}
 	}
 	r.run(`sed -i 's/^bake:.*/rollout: false/' *.target.yaml
@@ -27,7 +28,7 @@ git add .; git commit -m 'Begin'
 fencekv put cfg/prod/worker/threads 9
 sed -i 's/threads: 2/threads: 9/' config/worker.yaml; git commit -am 'Adopt the hotfix'
 git tag pushed; git revert --no-edit HEAD`)
-	isRefused()
+	isRefused("would revert a hotfix")
 
 	const text = `$(echo a) "b" * --prune`
 	r.env = append(r.env, "BODY=Revert\r\n\r\nreplace-hotfix: cfg/prod/worker/threads \r\nAccept-File: "+text+"\r\nAccept-File:\r\n\r\nMore text")
@@ -39,6 +40,14 @@ git tag pushed; git revert --no-edit HEAD`)
 		t.Errorf("threads is %s after the revert, want 2", got)
 	}
 
-	r.run("fencekv put cfg/prod/worker/threads 7; git tag -f pushed; git commit --allow-empty -m 'The next push'")
-	isRefused()
+	r.run(`git tag -f pushed; sed -i 's/^[a-z]/new_&/' config/worker.yaml; git commit -am 'Rename all keys'`)
+	isRefused("--accept-file config/worker.yaml")
+	r.run(`git commit --amend -m 'Rename all keys' -m 'Accept-File:config/worker.yaml'`)
+	r.run(pipeline)
+	if got := r.run("fencekv get cfg/prod/worker/new_threads"); got != "2" {
+		t.Errorf("new_threads is %s, want 2", got)
+	}
+
+	r.run("fencekv put cfg/prod/worker/new_threads 7; git tag -f pushed; git commit --allow-empty -m 'The next push'")
+	isRefused("would revert a hotfix")
 }

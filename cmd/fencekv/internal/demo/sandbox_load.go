@@ -66,7 +66,7 @@ func (s *sandbox) load(ctx context.Context, files []loadedFile) error {
 		if file.isTarget {
 			args, advice = []string{"--rollout=false", "--yes", "--", file.path}, ""
 			if s.data != s.scratch {
-				advice = " To replace a hotfix in the kept data, start without --load, and use fencekv apply."
+				advice = " To replace a hotfix or all keys of a file in the kept data, start without --load, and use fencekv apply."
 			}
 		}
 		apply := s.ownCommand(s.clientEnviron(), append([]string{"apply", "--in-parts", "--timeout=1m"}, args...)...)

@@ -69,11 +69,12 @@ type hotfix struct {
 	version    uint64 // see versionBeforeHotfix
 	isMarked   bool   // another author has applied a target
 	isRollback bool   // see isRolledBack
+	isDeleted  bool   // by the plan
 }
 
 func newHotfix(prefix string, c tree.Change, v verdict, w keyWrite, past keyPast) *hotfix {
 	h := &hotfix{Verdict: v, Revision: w.Revision, Author: w.Author, Person: w.Person, Reason: w.Reason, At: w.At, key: prefix + c.Key, name: c.Key}
-	h.version, h.isMarked = past.versionBeforeHotfix(), isMarked(w.RequestID)
+	h.version, h.isMarked, h.isDeleted = past.versionBeforeHotfix(), isMarked(w.RequestID), c.Kind == tree.Delete
 	return h
 }
 
@@ -175,7 +176,11 @@ func (p *Plan) noteReport(a *cli.App, earlier *hotfixReport) {
 		if h.Refused || isKnown {
 			continue
 		}
-		line := fmt.Sprintf("  %s: %s (%s)", term.Printable(h.name), h.byline(), whyNotRefused[h.Verdict])
+		why := whyNotRefused[h.Verdict]
+		if h.Verdict == setsNewValue && h.isDeleted {
+			why = "the file no longer has this key"
+		}
+		line := fmt.Sprintf("  %s: %s (%s)", term.Printable(h.name), h.byline(), why)
 		if h.isMarked {
 			marked = append(marked, line)
 		} else {

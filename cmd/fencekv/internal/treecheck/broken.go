@@ -158,6 +158,7 @@ func checkReplacements(w treefile.Tree, have *trees.Tree, changes []tree.Change)
 	subject := cmp.Or(term.Mark(len(problems) > 1, "each file"), "it")
 	problems = append(problems, warnOfUnusedAcceptance(w, have, changes)...)
 	return fmt.Errorf("%s\nNothing was changed. Check that %s is not broken.%s\n"+
+		"If somebody has rolled this change back, revert its commit.\n"+
 		"If it is meant to replace those keys, pass this once:\n  %s",
 		strings.Join(problems, "\n"), subject, ifNew, strings.Join(flags, " "))
 }

@@ -48,15 +48,16 @@ func warnOfKeylessSource(w treefile.Tree, have *trees.Tree, changes []tree.Chang
 		source.Name, len(deleted), textfile.Quote(have.Prefix+deleted[0]))}
 }
 
-// checkPlaceholders refuses an empty file in the source's directory if the deleted keys may have been its own.
+// checkPlaceholders refuses an empty file in the source's directory if its section loses keys, and no other file
+// of the source has any there. Merged files are one section.
 func checkPlaceholders(w treefile.Tree, have *trees.Tree, changes []tree.Change) error {
 	source := w.AllLayers()[0]
 	if !w.Strict || source.Empty == nil {
 		return nil
 	}
-	deleted := groupBySection(w, deletedKeys(changes))
+	deleted, kept := groupBySection(w, deletedKeys(changes)), groupBySection(w, source.Keys())
 	for _, e := range source.Empty {
-		if own := deleted[e.Section]; own != nil {
+		if own := deleted[e.Section]; own != nil && kept[e.Section] == nil {
 			return fmt.Errorf("%s has only %s, and the plan deletes keys such as %s\n"+
 				"Restore it, or write a comment into it if it is meant to be empty. Nothing was changed",
 				textfile.Quote(e.Path), e.Has, textfile.Quote(have.Prefix+own[0]))

@@ -38,10 +38,10 @@ func (e EmptyFile) Problem() string {
 	return fmt.Sprintf("has only %s. Restore it, or %s if it is meant to be empty", e.Has, remedy)
 }
 
-// mayBeEmpty reports whether a file with these keys needs findEmptiness. In properties, null is a key.
+// mayBeEmpty reports whether a file with these keys needs findEmptiness. In properties, null and --- are keys.
 func mayBeEmpty(keys iter.Seq[string]) bool {
 	for key := range keys {
-		if path.Base(key) != "null" {
+		if !slices.Contains([]string{"null", "---", "..."}, path.Base(key)) {
 			return false
 		}
 	}

@@ -124,7 +124,8 @@ func loadFile(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 	if t.Tree, t.Kinds, err = reader.ParseKinds(name, format, text); errors.Is(err, tree.ErrFormat) {
 		err = fmt.Errorf("--format %w, or consul or etcd for an export", err)
 	}
-	if path != "-" && mayBeEmpty(maps.Keys(t.Tree)) { // standard input has its own rules
+	hasOwnRule := path == "-" && len(t.Tree) == 0
+	if !hasOwnRule && mayBeEmpty(maps.Keys(t.Tree)) {
 		if has := findEmptiness(format, text); has != "" {
 			t.Empty = []EmptyFile{{Path: name, Has: has}}
 		}
