@@ -36,6 +36,9 @@ func TestConfigAnswerAfterAnother(t *testing.T) {
 			if _, err := s.decode(&Answer{Body: []byte(first)}); err != nil {
 				t.Fatal(err)
 			}
+			if s.decodeWithSameOrigins([]byte(first)) == nil {
+				t.Fatal("the same origins are parsed again")
+			}
 			second := []byte(first[:i] + replacement + first[i+1:])
 			var want wire.Config
 			wantErr := json.Unmarshal(second, &want)

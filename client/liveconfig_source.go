@@ -24,7 +24,7 @@ type configSource struct {
 	client *Client
 	query  url.Values
 	etag   string        // of the last answer
-	last   *configAnswer // that had new origins; may be nil
+	last   *configAnswer // has only the newest origins; may be nil
 	heard  time.Time
 	cutOff bool
 	pause  *backoff.ExponentialBackOff
@@ -126,7 +126,7 @@ func (s *configSource) decode(a *Answer) (*configAnswer, error) {
 			return nil, fmt.Errorf("read response: %w", err)
 		}
 	}
-	s.last = answer
+	s.last = &configAnswer{Config: wire.Config{Origins: answer.Origins}, RawOrigins: answer.RawOrigins}
 	return answer, nil
 }
 

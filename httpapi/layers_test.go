@@ -84,6 +84,9 @@ func TestLayersMerge(t *testing.T) {
 		equal(t, "document", `{"db":{"host":"h"},"log":"off","pool":1,"rps":2,"tag":"1.10","tls":{"cert":"a"}}`, string(got.Document))
 		const base, web = "app/base/", "app/web/"
 		equal(t, "origins", map[string]string{"db/host": base, "pool": base, "log": web, "rps": web, "tag": web, "tls/cert": web}, got.Origins)
+		// The Go client is slower with any other order.
+		body := s.do("GET", twoLayers+"&origins", "").body
+		equal(t, "the start of "+body, true, strings.HasPrefix(body, `{"document":`+string(got.Document)+`,"origins":{`))
 		plain := s.config("")
 		equal(t, "without origins", got, plain, "Origins", "ETag")
 		equal(t, "origins that nobody asked for", nil, plain.Origins)
