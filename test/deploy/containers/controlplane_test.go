@@ -27,6 +27,9 @@ import (
 func isolate(t *testing.T, flags ...string) bool {
 	const marker = "FENCEKV_TEST_ISOLATED"
 	if os.Getenv(marker) != "" {
+		if os.Getpid() != 1 {
+			t.Fatalf("%s is set, but the test has no namespaces of its own", marker)
+		}
 		machine.Run(t, "sh", "-ec", "ip link set lo up; ip link add pods up type bridge; ip address add "+subnet+"1/24 dev pods")
 		return true
 	}
