@@ -59,6 +59,9 @@ func (d *Departure) Await(limit time.Duration) {
 		d.own.Store(uint64(leaving))
 		needed, missing := d.isNeeded(ctx)
 		if !needed {
+			if round > 0 {
+				d.Log.Info("this node stops waiting, because the others have a majority, or would have none with it")
+			}
 			return
 		}
 		d.own.Store(uint64(waiting))

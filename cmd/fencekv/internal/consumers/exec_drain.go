@@ -2,6 +2,7 @@ package consumers
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
@@ -112,7 +113,7 @@ func (r *rollout) reasonNotToDrain(ctx context.Context) (reason string, isKnown 
 	case !count.HasOwn: // the store refuses reports, so the count says nothing
 		return "", true
 	}
-	return "too few other instances are healthy to take its requests", true
+	return fmt.Sprintf("with --max-parallel %d, no healthy instance might be left to take its requests", r.cfg.MaxParallel), true
 }
 
 // cancelDrain gives requests to the old process again, if it was being drained.
