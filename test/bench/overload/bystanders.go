@@ -1,16 +1,20 @@
 package overload
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/fencekv/fencekv/client"
 )
 
 // The names of the bystanders' tallies.
 const (
-	Locks       = "locks" // fails once for each lock that was lost
+	Locks       = "locks" // fails once for each holder that has lost a lock
 	Reads       = "reads"
 	LargeWrites = "large writes"
 	Liveness    = "/healthz"
@@ -21,6 +25,8 @@ const (
 	// Holders is the number of bystanders that hold a lock.
 	Holders = 20
 	lockTTL = 10 * time.Second
+	// manyLocks is how many the first holder has. Its client renews them together, in more than 4 KiB.
+	manyLocks = 100
 
 	// The timeouts are those of the Helm chart. The probes come more often, so that a short run has enough.
 	livenessTimeout  = 5 * time.Second
@@ -54,14 +60,24 @@ func prober(path string) prepareFunc {
 	}
 }
 
-// holder takes a lock, which its client renews. Its call only looks at the lease.
+// holder takes its locks, which its client renews. Its call only looks at the leases.
 func holder(ctx context.Context, c *caller) (call, error) {
 	kv, err := c.connect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	lease, err := kv.Lock(ctx, c.key()+"/lock", client.LockOptions{TTL: lockTTL})
-	if err != nil {
+	leases := make([]*client.Lease, 1)
+	if c.index == 0 {
+		leases = make([]*client.Lease, manyLocks)
+	}
+	var locking errgroup.Group
+	for i := range leases {
+		locking.Go(func() (err error) {
+			leases[i], err = kv.Lock(ctx, fmt.Sprint(c.key(), "/lock", i), client.LockOptions{TTL: lockTTL})
+			return err
+		})
+	}
+	if err := locking.Wait(); err != nil {
 		return nil, err
 	}
 	var loss error
@@ -69,7 +85,9 @@ func holder(ctx context.Context, c *caller) (call, error) {
 		if loss != nil { // it was counted
 			return 0, nil
 		}
-		loss = context.Cause(lease.Context())
+		for _, lease := range leases {
+			loss = cmp.Or(loss, context.Cause(lease.Context()))
+		}
 		return 0, loss
 	}, nil
 }
