@@ -33,6 +33,7 @@ type linkConn struct {
 	h        *Handler
 	upgrade  *http.Request
 	frames   *link.Conn
+	turns    admit.Turns
 	answerer *worker.Worker // runs answerFinished
 	ended    chan struct{}  // closed when nothing is read any more
 	// spare holds calls that ended with a result. Only the goroutine that reads frames uses them
@@ -62,6 +63,7 @@ type linkConn struct {
 
 func newLinkConn(h *Handler, upgrade *http.Request, frames *link.Conn) *linkConn {
 	l := &linkConn{h: h, upgrade: upgrade, frames: frames, ended: make(chan struct{}), calls: make(map[uint32]*linkCall)}
+	l.turns = admit.TurnsOf(upgrade.Context())
 	l.spare.New = func() any { return new(linkCall) }
 	l.answerer = worker.New(l.answerFinished, l.ended)
 	return l
@@ -147,6 +149,9 @@ func (l *linkConn) receiveCall(f link.Frame) error {
 	if err := compact.Parse(f.Payload); err != nil {
 		return err
 	}
+	if compact.Op != link.Renew { // a client renews all its leases at once, and must not lose them for that
+		l.turns.AwaitCallTurn()
+	}
 	c, err := l.add(f, 0)
 	if c == nil {
 		return err
@@ -163,6 +168,7 @@ func (l *linkConn) receiveRequest(f link.Frame) error {
 	if err := head.Parse(f.Payload); err != nil {
 		return err
 	}
+	l.turns.AwaitCallTurn()
 	c, err := l.add(f, head.Length)
 	if c != nil {
 		c.startRequest(head, nil)

@@ -221,7 +221,7 @@ func withListener(ctx context.Context, conn net.Conn) context.Context {
 	if encrypted, ok := conn.(*tls.Conn); ok {
 		conn = encrypted.NetConn()
 	}
-	return admit.WithWatchQueue(withSurplus(ctx, conn), conn)
+	return admit.WithTurns(withSurplus(ctx, conn), conn)
 }
 
 // NewForwardedServer returns a server for the requests that other nodes forward. Use it on the

@@ -185,7 +185,6 @@ type countedConn struct {
 	surplus  bool
 	leave    func()
 	turn     atomic.Pointer[turn] // nil unless it has begun and not ended
-	lap      atomic.Pointer[lap]  // of the last read
 	activity activity
 }
 
@@ -193,10 +192,22 @@ type countedConn struct {
 func (c *countedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if c.isPolled() && n > 0 {
-		c.lap.Store(c.listener.intake.admit(c.activity.laneOfRead(n), c.lap.Load()))
-		c.activity.note()
+		lane := c.activity.laneOfRead()
+		covered := c.activity.coveredLap(lane)
+		if now := c.listener.intake.admit(lane, covered); now == nil || now != covered {
+			c.activity.admitted(lane, now)
+		}
+		c.activity.note(n)
 	}
 	return n, err
+}
+
+// AwaitCallTurn is for package httpapi, which calls it before a call of a link on c.
+func (c *countedConn) AwaitCallTurn() {
+	if c.isPolled() && c.activity.calls.Add(1) > lightCalls {
+		c.activity.admitted(heavyLane, c.listener.intake.admit(heavyLane, nil))
+		c.activity.note(0)
+	}
 }
 
 // AwaitWatchTurn is for package httpapi, which calls it before it sends new events to a watcher on c.
@@ -233,7 +244,7 @@ func (c *countedConn) endTurn() {
 // Write implements net.Conn.
 func (c *countedConn) Write(b []byte) (int, error) {
 	c.endTurn()
-	c.activity.note()
+	c.activity.note(len(b))
 	return c.Conn.Write(b)
 }
 

@@ -79,7 +79,7 @@ func (in *intake) admit(from inputLane, last *lap) *lap {
 			in.begin()
 		}
 		return nil
-	case now == last && from != bulkLane: // a request that arrives in small parts would crawl
+	case now == last: // a request that arrives in small parts would crawl
 		return now
 	case now.takePlace(from), in.waiting.Load() == 0 && !now.isOver():
 		return now

@@ -128,35 +128,14 @@ func TestLongLapsTakeInputForTheirPlaces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := newLateIntake(lapTime)
 		in.onOverload = func() { time.Sleep(maxLap) } // a woken reader waits in Go's queue until the lap is over
-		admitted := fillLanes(in, [...]int{busyLane: 500, restedLane: 5, newLane: 100, watcherLane: 800, bulkLane: 8})
+		admitted := fillLanes(in, [...]int{busyLane: 500, restedLane: 5, newLane: 100, watcherLane: 800, heavyLane: 8})
 		time.Sleep(lapTime + lapTime/2)
-		for lane, want := range [...]int64{busyLane: 16, restedLane: 5, newLane: 16, watcherLane: 116, bulkLane: 1} {
+		for lane, want := range [...]int64{busyLane: 16, restedLane: 5, newLane: 16, watcherLane: 49, heavyLane: 2} {
 			if got := admitted[lane].Load(); got != want {
 				t.Errorf("lane %d has got %d places, want %d", lane, got, want)
 			}
 		}
 		time.Sleep(100 * lapTime)
-	})
-}
-
-// If this fails, a link with thousands of callers makes a lap last for seconds, and other clients lose their locks.
-func TestBulkWaitsAgainInALap(t *testing.T) {
-	const lapTime = 10 * maxLap
-	synctest.Test(t, func(t *testing.T) {
-		in, began := newLateIntake(lapTime), time.Now()
-		var last *lap
-		for range 100 {
-			last = in.admit(bulkLane, last)
-		}
-		if got := time.Since(began); got != 0 {
-			t.Errorf("bulk has waited for %s in a short lap", got)
-		}
-		time.Sleep(maxLap)
-		in.admit(bulkLane, last)
-		if got := time.Since(began); got != lapTime {
-			t.Errorf("bulk in a long lap was admitted after %s, want %s", got, lapTime)
-		}
-		time.Sleep(2 * lapTime)
 	})
 }
 
@@ -223,7 +202,7 @@ func TestHandshakesPassBusyCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in, began := newLateIntake(lapTime), time.Now()
 		in.onOverload = func() { time.Sleep(maxLap) } // a woken reader waits in Go's queue until the lap is over
-		fillLanes(in, [inputLanes]int{busyLane: 500, watcherLane: 500, bulkLane: 8})
+		fillLanes(in, [inputLanes]int{busyLane: 500, watcherLane: 500, heavyLane: 8})
 		in.giveWay(maxPause)
 		if got, want := time.Since(began), maxLap+lapTime; got != want {
 			t.Errorf("the pause has ended after %s, want %s", got, want)
@@ -259,10 +238,10 @@ func TestLaneFollowsFromActivity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var a activity
 		check := func(what string, want inputLane) {
-			if got := a.laneOfRead(1500); got != want {
+			if got := a.laneOfRead(); got != want {
 				t.Errorf("%s is in lane %d, want %d", what, got, want)
 			}
-			a.note()
+			a.note(1500)
 		}
 		check("the hello", newLane)
 		for range firstReads - 1 {
@@ -272,11 +251,13 @@ func TestLaneFollowsFromActivity(t *testing.T) {
 		time.Sleep(minRest)
 		check("a read after a rest", restedLane)
 		time.Sleep(minRest)
-		a.note()
+		a.note(1500)
 		check("a read at once after a late response", busyLane)
+		a.note(lightBytes)
+		check("a read at once after a large response", heavyLane)
 		time.Sleep(minRest)
-		if got := a.laneOfRead(16 << 10); got != bulkLane {
-			t.Errorf("a full record of TLS is in lane %d, want %d", got, bulkLane)
-		}
+		check("a read long after it", restedLane)
+		a.admitted(restedLane, nil)
+		check("a read after its next turn", busyLane)
 	})
 }

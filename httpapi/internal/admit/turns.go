@@ -5,23 +5,34 @@ import (
 	"net"
 )
 
-// watchQueue is a connection whose listener shares the processors between requests and watchers.
-type watchQueue interface{ AwaitWatchTurn() }
+// Turns is how the work of a connection waits while the node has no processor time for it. The listener makes
+// each read wait by itself, but can't know of these kinds of work.
+type Turns interface {
+	// AwaitWatchTurn comes before the node sends a watcher its new events. One write can wake thousands of watchers.
+	AwaitWatchTurn()
+	// AwaitCallTurn comes before a call of a link. One read can bring hundreds of calls.
+	AwaitCallTurn()
+}
 
-type watchQueueKey struct{}
+type turnsKey struct{}
 
-// WithWatchQueue prepares the context of a connection for AwaitWatchTurn.
-func WithWatchQueue(ctx context.Context, conn net.Conn) context.Context {
-	if queue, ok := conn.(watchQueue); ok {
-		return context.WithValue(ctx, watchQueueKey{}, queue)
+// WithTurns prepares the context of a connection for TurnsOf.
+func WithTurns(ctx context.Context, conn net.Conn) context.Context {
+	if turns, ok := conn.(Turns); ok {
+		return context.WithValue(ctx, turnsKey{}, turns)
 	}
 	return ctx
 }
 
-// AwaitWatchTurn returns when the node has time to send a watcher its new events. One write can wake thousands
-// of watchers, and Raft and all requests would otherwise wait behind them.
-func AwaitWatchTurn(ctx context.Context) {
-	if queue, ok := ctx.Value(watchQueueKey{}).(watchQueue); ok {
-		queue.AwaitWatchTurn()
+// TurnsOf returns those of a request's connection. They never wait if its listener has no queue.
+func TurnsOf(ctx context.Context) Turns {
+	if turns, ok := ctx.Value(turnsKey{}).(Turns); ok {
+		return turns
 	}
+	return noQueue{}
 }
+
+type noQueue struct{}
+
+func (noQueue) AwaitWatchTurn() {}
+func (noQueue) AwaitCallTurn()  {}

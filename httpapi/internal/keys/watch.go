@@ -194,7 +194,7 @@ func (s *Watches) sendEvents(stream *eventStream, c *call.Call, watcher *watch.W
 		select {
 		case <-expired:
 		case <-watcher.Ready():
-			admit.AwaitWatchTurn(c.Context())
+			admit.TurnsOf(c.Context()).AwaitWatchTurn()
 		case <-s.Draining.Done():
 		case <-c.Context().Done():
 			return
