@@ -2,6 +2,7 @@ package treecheck
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
@@ -55,7 +56,8 @@ func checkPlaceholders(w treefile.Tree, have *trees.Tree, changes []tree.Change)
 	if !w.Strict || source.Empty == nil {
 		return nil
 	}
-	deleted, kept := groupBySection(w, deletedKeys(changes)), groupBySection(w, source.Keys())
+	deleted := groupBySection(w, deletedKeys(changes))
+	kept := groupBySection(w, slices.DeleteFunc(source.Keys(), treefile.IsFiller))
 	for _, e := range source.Empty {
 		if own := deleted[e.Section]; own != nil && kept[e.Section] == nil {
 			return fmt.Errorf("%s has only %s, and the plan deletes keys such as %s\n"+

@@ -38,10 +38,15 @@ func (e EmptyFile) Problem() string {
 	return fmt.Sprintf("has only %s. Restore it, or %s if it is meant to be empty", e.Has, remedy)
 }
 
-// mayBeEmpty reports whether a file with these keys needs findEmptiness. In properties, null and --- are keys.
+// IsFiller reports whether a key may be no setting, but what properties make of a file with only null or ---.
+func IsFiller(key string) bool {
+	return slices.Contains([]string{"null", "---", "..."}, path.Base(key))
+}
+
+// mayBeEmpty reports whether a file with these keys needs findEmptiness.
 func mayBeEmpty(keys iter.Seq[string]) bool {
 	for key := range keys {
-		if !slices.Contains([]string{"null", "---", "..."}, path.Base(key)) {
+		if !IsFiller(key) {
 			return false
 		}
 	}
