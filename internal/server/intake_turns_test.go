@@ -74,6 +74,9 @@ func TestLargeValueNeedsOneTurn(t *testing.T) {
 	s := startNode(t, t.TempDir(), func(*Options) {})
 	for _, kind := range []string{"link", "plain"} {
 		c, in, _ := connectInLongLap(t, s, kind, heavyLane)
+		for range firstReads {
+			must(c.Put(t.Context(), "k", nil))
+		}
 		free := &in.lap.Load().places[heavyLane]
 		free.Store(100)
 		must(c.Put(t.Context(), "large", make([]byte, 250<<10)))
