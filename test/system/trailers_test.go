@@ -40,6 +40,9 @@ git tag pushed; git revert --no-edit HEAD`)
 		t.Errorf("threads is %s after the revert, want 2", got)
 	}
 
+	r.run("fencekv put cfg/prod/worker/threads 7; git tag -f pushed; git commit --allow-empty -m 'The next push'")
+	isRefused("would revert a hotfix")
+
 	r.run(`git tag -f pushed; sed -i 's/^[a-z]/new_&/' config/worker.yaml; git commit -am 'Rename all keys'`)
 	isRefused("--accept-file config/worker.yaml")
 	r.run(`git commit --amend -m 'Rename all keys' -m 'Accept-File:config/worker.yaml'`)
@@ -47,7 +50,4 @@ git tag pushed; git revert --no-edit HEAD`)
 	if got := r.run("fencekv get cfg/prod/worker/new_threads"); got != "2" {
 		t.Errorf("new_threads is %s, want 2", got)
 	}
-
-	r.run("fencekv put cfg/prod/worker/new_threads 7; git tag -f pushed; git commit --allow-empty -m 'The next push'")
-	isRefused("would revert a hotfix")
 }
