@@ -25,7 +25,7 @@ const (
 	// Holders is the number of bystanders that hold a lock.
 	Holders = 20
 	lockTTL = 10 * time.Second
-	// manyLocks is how many the first holder has. Its client renews them together, in more than 4 KiB.
+	// manyLocks is how many the first holder has. Its client renews them together, which can look like a flood.
 	manyLocks = 100
 
 	// The timeouts are those of the Helm chart. The probes come more often, so that a short run has enough.

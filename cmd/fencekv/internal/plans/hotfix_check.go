@@ -74,7 +74,7 @@ type hotfix struct {
 
 func newHotfix(prefix string, c tree.Change, v verdict, w keyWrite, past keyPast) *hotfix {
 	h := &hotfix{Verdict: v, Revision: w.Revision, Author: w.Author, Person: w.Person, Reason: w.Reason, At: w.At, key: prefix + c.Key, name: c.Key}
-	h.version, h.isMarked, h.isDeleted = past.versionBeforeHotfix(), isMarked(w.RequestID), c.Kind == tree.Delete
+	h.version, h.isMarked, h.isDeleted = past.versionBeforeHotfix(), isMarked(w.RequestID), past.deletes
 	return h
 }
 
