@@ -38,6 +38,8 @@ type kubelet struct {
 	problems   map[string]error      // the last reason why a pod didn't start
 	started    int                   // each start gets another address
 	held       string                // the pod that must not start
+	hosts      string                // the names that pods can look up
+	renamed    time.Time             // when they last changed
 }
 
 type container struct {
@@ -305,7 +307,24 @@ func (k *kubelet) writeHosts(pods []core.Pod, services []core.Service) error {
 		return err
 	}
 	_, err = fmt.Fprintf(file, "%-4000s", text)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if text != k.hosts {
+		k.hosts, k.renamed = text, time.Now()
+	}
 	return errors.Join(err, file.Close())
+}
+
+// hostsCacheAge is how long a Go program keeps its copy of /etc/hosts. It plays the cache of a cluster's DNS.
+const hostsCacheAge = 5 * time.Second
+
+// awaitNames returns when no node can have an old address of a pod, or none, in its cache.
+func (k *kubelet) awaitNames() {
+	harness.Await(k.t, "the caches of names to expire", func() bool {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		return time.Since(k.renamed) > hostsCacheAge
+	})
 }
 
 func (k *kubelet) container(pod string) *container {

@@ -87,6 +87,7 @@ func TestKubernetesUpgrade(t *testing.T) {
 		s.awaitVoters()
 		s.run("kubectl -n fencekv delete secret fencekv-join")
 		s.awaitRollout()
+		s.kubelet.awaitNames()
 	}
 	s.setValues("")
 	s.expectRestarts(3, func() { s.follow("Install") })
