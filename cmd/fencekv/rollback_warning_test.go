@@ -97,3 +97,21 @@ func (c *company) namesNoFailedRollout(line, stdin string) {
 		c.t.Errorf("%s exits with %d, want 0 and no warning:\n%s", line, code, out)
 	}
 }
+
+// If this fails, somebody who rolls back after an automatic undo is told to bring the bad value back.
+func TestSecondRollbackAdvisesNoFailedValue(t *testing.T) {
+	inCompany(t, func(c *company) {
+		failCanary(c)
+		c.fencekv("rollback app/ --yes", "", wire.ExitUsage,
+			`is a rollback itself\nNothing was changed. It has already taken back a change whose rollout did not succeed.\n`+
+				`To go further back, name a revision that fencekv history lists\s*$`)
+
+		// After a rollback to the bad value, the way out is one command.
+		h, err := c.store.Client().History(c.t.Context(), "app/a")
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		c.fencekv(fmt.Sprint("rollback app/ --yes ", h.History[0].Revision), "", 0, failedValue)
+		c.fencekv("rollback app/ --yes", "", wire.ExitUsage, `This one undoes the rollback, and brings back what it has replaced:\n +fencekv rollback `)
+	})
+}

@@ -186,14 +186,22 @@ func (r *treeRollback) checkTarget(ctx context.Context, plan *client.RollbackPla
 	}
 	last := newest.Changes[0]
 	if last.Rollback {
-		return fmt.Errorf("the last change of %s is a rollback itself\nNothing was changed. Name a revision that fencekv history lists. This one undoes the rollback:\n  %s",
-			r.prefix, r.app.Flags.Suggest("rollback", r.prefix, wire.FormatNumber(plan.To)))
+		return fmt.Errorf("the last change of %s is a rollback itself\nNothing was changed. %s", r.prefix, r.adviseAfterRollback(plan))
 	}
 	cli.Notef(r.app, "%s\n", term.Printable(fmt.Sprintf("This undoes the change by %s at %s%s", last.Person.As(last.Author), last.At, term.Mark(last.Reason != "", ": "+last.Reason))))
 	if len(newest.Changes) > 1 && last.Parts == 0 && last.Token != 0 && newest.Changes[1].Token == last.Token {
 		cli.Notef(r.app, "The change before it was made under the same lock, and stays. To undo a change\nin several parts, name a revision that fencekv history lists before them.\n")
 	}
 	return nil
+}
+
+// adviseAfterRollback offers the command for plan, unless that would give failed values to all consumers.
+func (r *treeRollback) adviseAfterRollback(plan *client.RollbackPlan) string {
+	if len(plans.FailedValuesOfRollback(plan)) > 0 {
+		return "It has already taken back a change whose rollout did not succeed.\nTo go further back, name a revision that fencekv history lists"
+	}
+	return "Name a revision that fencekv history lists.\nThis one undoes the rollback, and brings back what it has replaced:\n  " +
+		r.app.Flags.Suggest("rollback", r.prefix, wire.FormatNumber(plan.To))
 }
 
 // show prints the changes of the plan with their values.
