@@ -46,6 +46,14 @@ func runKeeper(l *line) {
 	// The keeper can leave the terminal's process group only after the command has started. A Ctrl-Z
 	// in between must not stop it. The command would inherit signal.Ignore.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU)
+	if p.AskDeadline {
+		var renewal order
+		l.send(report{Asking: true})
+		if l.receive(&renewal) != nil {
+			return
+		}
+		p.Deadline = renewal.At
+	}
 	if p.Deadline != 0 && now() >= p.Deadline.add(-p.Grace) { // fencekv was paused after it got the lock
 		l.send(report{Expired: true})
 		return

@@ -7,6 +7,8 @@ import (
 
 // These are the messages between fencekv and a keeper. fencekv sends one plan, and then orders. The
 // keeper sends a report after the start, and whenever that changes.
+//
+// On macOS an upgrade can give a running fencekv a newer keeper, so the plan says what fencekv supports.
 
 // plan says what the keeper starts.
 type plan struct {
@@ -16,6 +18,7 @@ type plan struct {
 	Ignored     []syscall.Signal
 	ShareGroup  bool   // the command stays in the process group of fencekv
 	Deadline    moment // of the lease; 0 if there is none
+	AskDeadline bool   // see report.Asking
 	Grace       time.Duration
 	Scratch     string
 }
@@ -38,6 +41,10 @@ const (
 
 // report is the state of the work.
 type report struct {
+	// Asking says that the keeper waits for an orderRenew before it starts the command. Its own start can
+	// take so long that the plan's deadline is outdated.
+	Asking bool
+
 	Errno    syscall.Errno // why the command could not start
 	OwnGroup int           // the process group that was made for the command, or 0
 	Stage    stage

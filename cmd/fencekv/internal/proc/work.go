@@ -69,7 +69,7 @@ func Start(c Command) (*Work, error) {
 		if c.Lease.Context().Err() != nil {
 			return nil, fmt.Errorf("start command: %w", ErrLeaseLost)
 		}
-		p.Deadline = momentOf(c.Lease.Deadline())
+		p.Deadline, p.AskDeadline = momentOf(c.Lease.Deadline()), true
 	}
 	hasAdopted.Store(true)
 	adoptOrphans(true) // in case the keeper is killed
@@ -78,8 +78,8 @@ func Start(c Command) (*Work, error) {
 		return nil, fmt.Errorf("start command: %w", err)
 	}
 	keeper.send(p)
-	var first report
-	if err := keeper.receive(&first); err != nil {
+	first, err := awaitStart(keeper, c.Lease)
+	if err != nil {
 		killStrays(keeper, 0)
 		keeper.close()
 		return nil, fmt.Errorf("start command: %w", ErrKeeperKilled)
@@ -99,6 +99,20 @@ func Start(c Command) (*Work, error) {
 		go w.followLease(c.Grace)
 	}
 	return w, nil
+}
+
+// awaitStart returns the keeper's report of the start. Before that, it tells the keeper the lease's newest deadline.
+func awaitStart(keeper *helper, lease Lease) (report, error) {
+	for {
+		var r report
+		if err := keeper.receive(&r); err != nil || !r.Asking {
+			return r, err
+		}
+		if lease.Context().Err() != nil {
+			return report{Expired: true}, nil
+		}
+		keeper.send(order{Kind: orderRenew, At: momentOf(lease.Deadline())})
+	}
 }
 
 // ErrKeeperKilled means that somebody killed the process between fencekv and the command.

@@ -37,6 +37,42 @@ func TestNoStartAfterLease(t *testing.T) {
 	}
 }
 
+// changingLease is at its end when Start first looks. Then change happens, as if the keeper were slow to start.
+type changingLease struct {
+	endingLease
+	change func()
+}
+
+func (l *changingLease) Deadline() time.Time {
+	defer l.change()
+	return l.endingLease.Deadline()
+}
+
+// If this fails, a slow machine refuses to start a command whose lock it holds, or starts one without it.
+func TestStartSeesTheNewestLease(t *testing.T) {
+	for name, want := range map[string]error{"renewed": nil, "revoked": ErrLeaseLost} {
+		t.Run(name, func(t *testing.T) {
+			ctx, revoke := context.WithCancel(t.Context())
+			defer revoke()
+			lease := &changingLease{endingLease: endingLease{ctx: ctx}}
+			lease.change = func() { lease.left.Store(int64(time.Hour)) }
+			if name == "revoked" {
+				lease.change()
+				lease.change = revoke
+			}
+			c := Shell("true")
+			c.Lease = lease
+			w, err := Start(c)
+			if err == nil {
+				defer w.Close()
+			}
+			if !errors.Is(err, want) {
+				t.Errorf("the error is %v, want %v", err, want)
+			}
+		})
+	}
+}
+
 // If this fails, work depends on fencekv to end it in time.
 func TestKeeperEndsWorkAtDeadline(t *testing.T) {
 	c := Shell(`trap "" TERM; /bin/sleep 1000 & wait`)
