@@ -41,7 +41,7 @@ var suites = []suite{
 	{"scripts", []string{"cmd/fencekv/testdata/script/*.txtar"}, false, `FAIL: \S+\.txtar:`, runScripts},
 	{"go", []string{"client/*_test.go", "client/*/*_test.go", "client/*/*/*_test.go", "client/*/*/*/*_test.go"}, false, `--- FAIL|_test\.go:\d+:\d+: `, runGoTests},
 	{"python", []string{"clients/python/tests/*.py"}, false, `FAILED \((failures|errors)=`, runPythonTests},
-	{"javascript", []string{"test/clients/javascript/*.js"}, true, `not ok \d|✖`, runJavaScriptTests},
+	{"javascript", []string{"test/clients/javascript/*.js"}, true, `FAILED: `, runJavaScriptTests},
 }
 
 // TestOwnTests runs the tests of the last release on this build. If it fails, somebody has changed a
