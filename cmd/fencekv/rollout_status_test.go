@@ -12,6 +12,7 @@ import (
 )
 
 // podWithCheck is a consumer of app/ whose health check passes if works accepts the value of app/a.
+// It returns when the store knows the result of the first check, which comes a second after the start.
 func (c *company) podWithCheck(works func(value string) bool) {
 	var value atomic.Value
 	use := func(t *client.Tree) error {
@@ -26,7 +27,7 @@ func (c *company) podWithCheck(works func(value string) bool) {
 	}
 	trees := c.store.Client().Follow(c.t.Context(), "app/", client.Stages(), client.Report(use), client.Health(check, 10*time.Second))
 	c.running.Go(func() { trees(func(*client.Tree, error) bool { return true }) })
-	time.Sleep(time.Second)
+	time.Sleep(2 * time.Second)
 }
 
 // If this fails, on-call is told that a pipeline has died, and not how to get on after an outage.
