@@ -19,6 +19,7 @@ func TestEmptiedDirectories(t *testing.T) {
 	t.Parallel()
 	c := harness.StartProtected(t, 3, "--revocation-limit", "1s")
 	first, rest := c.Leader(), c.Others(c.Leader())
+	rest[0].AwaitAddresses(t) // doctor finds the others there
 	rescue := t.TempDir()
 	expect := func(n *harness.Node, succeeds bool, says string, args ...string) {
 		t.Helper()

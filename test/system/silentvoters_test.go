@@ -15,10 +15,7 @@ func TestRemoveNamesSilentVoters(t *testing.T) {
 	c := harness.Start(t, 3, harness.Steady)
 	leader := c.Leader()
 	up, down := c.Others(leader)[0], c.Others(leader)[1]
-	harness.Await(t, "the addresses of all members", func() bool {
-		said, _ := harness.Command("members", "ls", "--addr", leader.URL)
-		return strings.Count(said, "://") == 3
-	})
+	leader.AwaitAddresses(t)
 	down.Kill()
 	said, err := harness.Command("members", "remove", up.Name, "--yes", "--addr", leader.URL)
 	for _, want := range []string{"respond to this machine: " + down.Name + ".", "No response from " + down.Name} {

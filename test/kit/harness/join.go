@@ -130,6 +130,14 @@ func (c Client) AwaitVoter(t testing.TB, name string) {
 	})
 }
 
+// AwaitAddresses waits until c knows where clients reach each member. A new cluster is ready before that.
+func (c Client) AwaitAddresses(t testing.TB) {
+	t.Helper()
+	Await(t, "the addresses of all members", func() bool {
+		return !slices.ContainsFunc(c.Members(t), func(m wire.Member) bool { return m.HTTPAddress == "" })
+	})
+}
+
 // Remove takes a member out of the cluster of c.
 func (c Client) Remove(t testing.TB, name string) {
 	t.Helper()
