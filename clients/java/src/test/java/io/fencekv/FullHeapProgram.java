@@ -5,7 +5,6 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
-import java.util.List;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.LockSupport;
@@ -30,6 +29,8 @@ final class FullHeapProgram {
     LiveConsumer<Integer> consumer = kv.follow("app/", "consumer", keys -> keys.entries().size());
     LiveConfig<Integer> config = kv.config(ConfigOptions.of("app/"), all -> all.toMap().size());
     Remote.await(() -> server.isListed() && leaving.isListed());
+    Thread renewer = Thread.getAllStackTraces().keySet().stream()
+        .filter(thread -> thread.getName().endsWith(leaving.key())).findAny().orElseThrow();
     Lease closing = kv.lock("closing", LockOptions.defaults().withTtl(Duration.ofHours(1)));
     Duration ttl = Duration.ofMinutes(10);
     Lease expiring = kv.lock("expiring", LockOptions.defaults().withTtl(ttl));
@@ -67,8 +68,9 @@ final class FullHeapProgram {
     assertFalse(closing.isHeld(), "a closed lease is still renewed");
     kv.put("app/b", "2");
     Remote.await(() -> server.isListed() && server.problem().isEmpty());
-    Remote.await(() -> List.copyOf(kv.list("servers/").entries().keySet())
-        .equals(List.of(server.key())));
+    Remote.await(() -> kv.get(server.key()).isPresent());
+    // Its key may stay for its TTL, because the shortage can use up the time for the release.
+    Remote.await(() -> !renewer.isAlive());
     Remote.await(() -> tree.get().entries().size() == 2 && tree.problem().isEmpty());
     Remote.await(() -> consumer.get() == 2 && consumer.problem().isEmpty());
     Remote.await(() -> config.get() == 2 && config.problem().isEmpty());
