@@ -1,8 +1,11 @@
 package cluster
 
 import (
+	"slices"
+
 	"github.com/hashicorp/raft"
 
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/fsm"
 )
@@ -48,6 +51,14 @@ func (n *Node) LastIndex() uint64 { return n.members.Running().LastIndex() }
 
 // OpenCalls returns how many writes and reads are under way.
 func (n *Node) OpenCalls() int { return len(n.life.Calls.All()) }
+
+// Proposes reports whether a write of at least this size is under way.
+func (n *Node) Proposes(size int) bool {
+	return slices.ContainsFunc(n.life.Calls.All(), func(call lifetime.Call) bool {
+		p, ok := call.(*proposal)
+		return ok && len(p.entry) >= size
+	})
+}
 
 // SnapshotWithoutLog takes a snapshot and keeps no entry, as after an erase.
 func (n *Node) SnapshotWithoutLog() error { return n.members.TakeSnapshot(raftfix.Retention{}) }

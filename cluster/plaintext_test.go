@@ -84,8 +84,8 @@ func copyDuringRestore(t *testing.T, n *cluster.Node, dir string) (copied string
 	if _, err := n.Forecast(t.Context(), bytes.NewReader(image.Bytes()), order); err != nil {
 		t.Fatal(err)
 	}
-	// The upload stays until its parts are applied.
-	release, before, ended := n.HoldApplying(), n.OpenCalls(), make(chan error, 1)
+	// The upload stays until its only part is applied. The node's own writes are smaller than that.
+	release, size, ended := n.HoldApplying(), image.Len(), make(chan error, 1)
 	go func() {
 		d, err := n.Restore(t.Context(), &image, order)
 		if err == nil && d.Outcome != fsm.OutcomeApplied {
@@ -93,7 +93,7 @@ func copyDuringRestore(t *testing.T, n *cluster.Node, dir string) (copied string
 		}
 		ended <- err
 	}()
-	for n.OpenCalls() == before && len(ended) == 0 {
+	for !n.Proposes(size) && len(ended) == 0 {
 		<-time.After(time.Millisecond)
 	}
 	copied = t.TempDir()
