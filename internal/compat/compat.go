@@ -17,7 +17,7 @@ import (
 const Variable = "FENCEKV_COMPAT"
 
 // releases are the values of the switch, oldest first.
-var releases = []string{"0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8", "0.9", "0.10"}
+var releases = []string{"0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8", "0.9", "0.10", "0.11"}
 
 // Check returns an error if the switch can't have this value.
 func Check(value string) error {
