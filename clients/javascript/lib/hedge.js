@@ -49,6 +49,7 @@ function staysAt(endpoints, endpoint, stay) {
 // Returns nothing when all copies have failed.
 async function raceCopies(endpoints, pacer, attempt, { traffic, pace, stay, isFinal, signal }) {
   const due = new Map(); // when the nodes that have had a copy get the next one
+  const newest = new Map(); // the ticket of each node's last copy
   const ended = [];
   const race = {};
   let [underWay, failures, widenAt, wake] = [0, 0, 0, new AbortController()];
@@ -72,7 +73,7 @@ async function raceCopies(endpoints, pacer, attempt, { traffic, pace, stay, isFi
   };
   for (;;) {
     signal.throwIfAborted();
-    for (const { endpoint, answer, error } of ended.splice(0)) {
+    for (const { endpoint, ticket, answer, error } of ended.splice(0)) {
       if (answer) {
         // Later calls avoid silent nodes. One that a report has skipped may have responded since.
         const { current } = endpoints;
@@ -89,6 +90,9 @@ async function raceCopies(endpoints, pacer, attempt, { traffic, pace, stay, isFi
         retryAt = Math.min(retryAt + hintsOf(error).retryAfterMs, stay.until(), stay.busyUntil);
       } else if (underWay === 0) {
         return undefined;
+      } else if (!error.status && newest.get(endpoint) !== ticket) {
+        // The timeouts of old copies must not keep putting the next one off.
+        retryAt = Math.min(retryAt, due.get(endpoint));
       }
       due.set(endpoint, retryAt);
     }
@@ -119,10 +123,11 @@ async function raceCopies(endpoints, pacer, attempt, { traffic, pace, stay, isFi
     due.set(endpoint, traffic.patient && endpoints.several ? Infinity : slowAt);
     underWay++;
     const ticket = { race, slowAt: Math.max(slowAt, heldUntil()) };
+    newest.set(endpoint, ticket);
     pacer.beginCopy(endpoint, traffic, ticket);
     // A copy that has lost the race continues, and so finds out whether its node is faulty.
     attempt(endpoint, ticket)
-      .then((answer) => end({ endpoint, answer }), (error) => end({ endpoint, error }));
+      .then((answer) => end({ endpoint, answer }), (error) => end({ endpoint, ticket, error }));
   }
 }
 

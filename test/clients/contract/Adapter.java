@@ -55,6 +55,7 @@ final class Adapter implements Platform {
     for (String line = IN.readLine(); line != null; line = IN.readLine()) {
       Json order = Json.parse(Text.utf8(line));
       if (order.fields().get("endpoints") instanceof List<?> endpoints) {
+        Backoff.RANDOM.setSeed(order.number("seed"));
         adapter = new Adapter(endpoints);
       }
       adapter.tell(adapter.verdict(order));

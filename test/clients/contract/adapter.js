@@ -1,7 +1,7 @@
 // Connects the JavaScript client to the cases, with a fake fetch and a fake clock. See doc.go.
 // Its argument is the file of the client.
 
-import { webcrypto } from "node:crypto";
+import { createHash, webcrypto } from "node:crypto";
 import { readSync, writeSync } from "node:fs";
 import { pathToFileURL } from "node:url";
 
@@ -20,6 +20,13 @@ AbortSignal.timeout = (ms) => {
   return controller.signal;
 };
 if (!globalThis.crypto) globalThis.crypto = webcrypto; // an import would take real time
+
+// Replaces Math.random with a hash of the seed and a counter.
+function seedRandom(seed) {
+  let draws = 0;
+  const hash = () => createHash("sha256").update(`${seed} ${draws++}`).digest();
+  Math.random = () => hash().readUInt32BE() / 2 ** 32;
+}
 
 // Advances the clock from one timer to the next until the promise is fulfilled.
 async function simulate(promise) {
@@ -135,6 +142,8 @@ const calls = {
 
 for (let order, kv, last; (order = hear()); ) {
   if (order.endpoints) {
+    now = 0;
+    seedRandom(order.seed);
     kv = new Client(order.endpoints, { fetch: fakeFetch });
     timers.clear();
   }

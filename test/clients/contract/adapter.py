@@ -5,6 +5,7 @@ import io
 import json
 import logging
 import queue
+import random
 import socket
 import ssl
 import sys
@@ -190,6 +191,13 @@ def call(kv, order, last):
     calls[order["call"]]()
 
 
+def begin_case(seed: int) -> None:
+    """Make the case independent of those before it, so that its seed repeats it."""
+    global now
+    now = 0.0
+    random.SystemRandom.random = random.Random(seed).random
+
+
 def main():
     logging.getLogger("fencekv").addHandler(logging.NullHandler())
     time.monotonic = time.time = lambda: now
@@ -202,6 +210,7 @@ def main():
     while line := sys.stdin.readline():
         order = json.loads(line)
         if order["endpoints"]:
+            begin_case(order["seed"])
             kv = fencekv.Client(order["endpoints"], auth_token="", login_token_file="")
             Turn.waiting.clear()  # the threads of earlier cases never run again
         for _ in range(order["watches"]):

@@ -107,7 +107,10 @@ func runProgram(t *testing.T, name string, args ...string) {
 	for _, c := range checkFailureCases {
 		p.run(t, "check failure "+c.name, func(t *testing.T) { playHealthCase(t, c, p.adapt, true) })
 	}
-	runLossyProxy(t, func(_ *testing.T, run func(adapter)) { run(p.adapt) })
+	runLossyProxy(t, func(t *testing.T, run func(adapter)) {
+		p.seed = drawSeed(t)
+		run(p.adapt)
+	})
 }
 
 // adapterProgram is an adapter that runs as another process.
@@ -115,6 +118,7 @@ type adapterProgram struct {
 	in     *json.Encoder
 	out    *json.Decoder
 	broken error
+	seed   uint32 // for the next order
 }
 
 func startProgram(t *testing.T, name string, args ...string) *adapterProgram {
@@ -143,13 +147,17 @@ func (p *adapterProgram) runCalls(t *testing.T) {
 
 // run runs one case. If the program has broken, it ends the whole test.
 func (p *adapterProgram) run(t *testing.T, name string, test func(*testing.T)) {
-	t.Run(name, test)
+	t.Run(name, func(t *testing.T) {
+		p.seed = drawSeed(t)
+		test(t)
+	})
 	if p.broken != nil {
 		t.Fatal(p.broken)
 	}
 }
 
 func (p *adapterProgram) adapt(o order, network func(event) reply) event {
+	o.Seed = p.seed
 	e := p.exchange(o)
 	for e.Outcome == "" {
 		e = p.exchange(network(e))

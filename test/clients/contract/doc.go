@@ -9,7 +9,8 @@
 //
 //	{"call":"put", "endpoints":[…], "idleMs":0, "requestId":"", "waitMs":0, "graceMs":600, "watches":0}
 //
-// It is get, put, txn, lock (with a TTL of one hour), stale, watch, hold (see cases.txt) or resend,
+// With endpoints, it also has a "seed" for the client's jitter. A failure prints the command that repeats it.
+// The call is get, put, txn, lock (with a TTL of one hour), stale, watch, hold (see cases.txt) or resend,
 // which repeats the last put after an unknown outcome. Endpoints ask for a new client. The adapter begins
 // the watches of "idle", advances its clock by idleMs, and makes the call.
 // Each of its lines has the time of that clock in "atMs":

@@ -27,6 +27,8 @@ type order struct {
 
 	WithinMs   float64 `json:"withinMs"`
 	StoppingMs float64 `json:"stoppingMs"`
+
+	Seed uint32 `json:"seed"` // of a new client's jitter
 }
 
 // event is a connection, a request, a health check or a verdict.
@@ -82,7 +84,7 @@ func runCase(t *testing.T, c testCase, client adapter) {
 	endpoints := endpointsOf(c.nodes)
 	for _, next := range c.calls {
 		j.call, j.done, j.began = next, 0, math.NaN()
-		o := order{next.kind, endpoints, next.options.number("idle"), next.options["id"], next.options.number("wait"), cmp.Or(next.options.number("grace"), holdTTLMs/10), int(next.options.number("watches")), 0, 0, 0}
+		o := order{next.kind, endpoints, next.options.number("idle"), next.options["id"], next.options.number("wait"), cmp.Or(next.options.number("grace"), holdTTLMs/10), int(next.options.number("watches")), 0, 0, 0, 0}
 		if verdict := client(o, j.respond); !t.Failed() {
 			j.checkVerdict(verdict)
 		}

@@ -15,7 +15,7 @@ var lossyCases = []loadCase{
 		answered("renew", 14_400, 14_700),
 	}},
 	{"a lock has copies left after the quick ones", "keep", 1, 24_000, []fault{firstRenewalLost, {lost, "1", 12_000, 17_000}}, []limit{
-		answered("renew", 17_000, 20_000), atMost(11, kinds("renew"), 12_000, 17_000),
+		answered("renew", 17_000, 18_500), atMost(11, kinds("renew"), 12_000, 17_000),
 	}},
 	{"a slow response ends the quick copies", "keep", 1, 22_000, []fault{firstRenewalLost, {busy, "1", 12_000, 22_000}}, []limit{
 		atMost(1, kinds("renew"), 17_000, 22_000),

@@ -1,9 +1,12 @@
 package io.fencekv;
 
-import java.util.concurrent.ThreadLocalRandom;
+import java.util.Random;
 
 /** Random pauses that grow. */
 final class Backoff {
+  /** The source of all jitter. Tests in simulated time set its seed. */
+  static final Random RANDOM = new Random();
+
   private final long first;
   private final long most;
   private long count;
@@ -14,7 +17,7 @@ final class Backoff {
   }
 
   static double jitter() {
-    return ThreadLocalRandom.current().nextDouble(0.5, 1.5);
+    return 0.5 + RANDOM.nextDouble();
   }
 
   static long pause(long first, long most, long count, double jitter) {
