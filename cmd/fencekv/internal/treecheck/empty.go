@@ -24,10 +24,11 @@ func WarnOfEmpty(w treefile.Tree, changes []tree.Change) (notes []string) {
 	return notes
 }
 
-func warnOfEmptyFiles(layer treefile.Tree) (warnings []string) {
+func warnOfEmptyFiles(layer treefile.Tree, changes []tree.Change) (warnings []string) {
 	for _, e := range layer.Empty {
 		warning := e.Path + ": warning: " + e.Problem()
-		if !layer.MayBePlaceholder(e) {
+		losesKeys := layer.IsWholeSource(e) && deletedKeys(changes) != nil
+		if losesKeys || !layer.MayBePlaceholder(e) {
 			warning += ". " + refusedByVersion2
 		}
 		warnings = append(warnings, warning)
@@ -49,14 +50,20 @@ func warnOfKeylessSource(w treefile.Tree, have *trees.Tree, changes []tree.Chang
 		source.Name, len(deleted), textfile.Quote(have.Prefix+deleted[0]))}
 }
 
-// checkPlaceholders refuses an empty file in the source's directory if its section loses keys, and no other file
-// of the source has any there. Merged files are one section.
+// checkPlaceholders refuses a source that is an empty file if the plan deletes any key. It refuses an empty file in
+// the source's directory if its section loses keys, and no other file of the source has any there. Merged files are
+// one section.
 func checkPlaceholders(w treefile.Tree, have *trees.Tree, changes []tree.Change) error {
 	source := w.AllLayers()[0]
 	if !w.Strict || source.Empty == nil {
 		return nil
 	}
-	deleted := groupBySection(w, deletedKeys(changes))
+	all := deletedKeys(changes)
+	if e := source.Empty[0]; source.IsWholeSource(e) && all != nil {
+		problem := fmt.Sprintf("has only %s, and the plan deletes keys such as %s. %s", e.Has, textfile.Quote(have.Prefix+all[0]), e.Remedy())
+		return treefile.Mistakes{{File: e.Path, Line: 1, Text: problem}}
+	}
+	deleted := groupBySection(w, all)
 	kept := groupBySection(w, slices.DeleteFunc(source.Keys(), treefile.IsFiller))
 	for _, e := range source.Empty {
 		if own := deleted[e.Section]; own != nil && kept[e.Section] == nil {

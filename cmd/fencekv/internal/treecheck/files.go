@@ -16,7 +16,7 @@ import (
 func WarnOfFiles(w treefile.Tree, have *trees.Tree, changes []tree.Change, prune bool) (warnings []string) {
 	layers := w.AllLayers()
 	for i, layer := range layers {
-		warnings = append(warnings, warnOfEmptyFiles(layer)...)
+		warnings = append(warnings, warnOfEmptyFiles(layer, changes)...)
 		if i > 0 {
 			warnings = slices.Concat(warnings, warnOfFolder(layers[0], layer), warnOfRootedFile(layer, layers[:i]))
 		}

@@ -30,12 +30,15 @@ type EmptyFile struct {
 }
 
 // Problem says what is wrong, and what to do.
-func (e EmptyFile) Problem() string {
-	remedy := "write a comment into it"
+func (e EmptyFile) Problem() string { return fmt.Sprintf("has only %s. %s", e.Has, e.Remedy()) }
+
+// Remedy says what to do.
+func (e EmptyFile) Remedy() string {
+	edit := "write a comment into it"
 	if e.Has == OnlyNull {
-		remedy = "replace the null by a comment"
+		edit = "replace the null by a comment"
 	}
-	return fmt.Sprintf("has only %s. Restore it, or %s if it is meant to be empty", e.Has, remedy)
+	return "Restore it, or " + edit + " if it is meant to be empty"
 }
 
 // IsFiller reports whether a key may be no setting, but what properties make of a file with only null or ---.
@@ -96,11 +99,19 @@ func isBlank(data []byte) bool {
 	return err == nil && !bytes.ContainsFunc(text, func(r rune) bool { return !unicode.IsSpace(r) && !textfile.IsInvisible(r) })
 }
 
-// MayBePlaceholder reports whether version 2 reads an empty file of t nevertheless.
+// MayBePlaceholder reports whether version 2 reads an empty file of t nevertheless. Its plan may still be refused.
 func (t Tree) MayBePlaceholder(e EmptyFile) bool {
-	isWholeSource := !t.IsOverride && e.Path == t.Name
-	return e.Has == OnlyDashes && !isWholeSource
+	switch {
+	case !t.IsWholeSource(e):
+		return e.Has == OnlyDashes
+	case e.Path == textfile.Stdin: // nobody pipes a placeholder
+		return false
+	}
+	return e.Has != OnlySpace
 }
+
+// IsWholeSource reports whether an empty file of t is neither an override nor a file of a directory.
+func (t Tree) IsWholeSource(e EmptyFile) bool { return !t.IsOverride && e.Path == t.Name }
 
 // checkEmpty turns the empty files that version 2 refuses into mistakes.
 func (t *Tree) checkEmpty() {
