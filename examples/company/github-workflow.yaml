@@ -8,11 +8,15 @@
 #   and apply must get that signal to undo its change.
 # - Keep --take-over. Without it, a rollout that is stuck after an outage refuses the next merge.
 # - trailers.sh lets a commit message ask for --replace-hotfix or --accept-file. It needs the history.
+# - Keep queue: max. Without it, a push cancels the run that waits, and that run's trailers are lost.
+#   Up to 100 runs then wait, so approve or reject each release.
 on:
   pull_request:
   push:
     branches: [main]
-concurrency: configuration-${{ github.ref }}
+concurrency:
+  group: configuration-${{ github.ref }}
+  queue: max
 env:
   MESSAGE: ${{ github.event.head_commit.message }}
   BASE: ${{ github.event.pull_request.base.sha || github.event.before }}

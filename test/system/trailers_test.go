@@ -43,6 +43,14 @@ git tag pushed; git revert --no-edit HEAD`)
 	r.run("fencekv put cfg/prod/worker/threads 7; git tag -f pushed; git commit --allow-empty -m 'The next push'")
 	isRefused("would revert a hotfix")
 
+	// GitHub's "Rebase and merge" drops empty commits. So the guide repeats a line in a commit that edits a comment.
+	const repeat = `git tag -f pushed; git commit -a --allow-empty -m 'Repeat' -m 'Replace-Hotfix: cfg/prod/worker/threads'
+git rebase --force-rebase --no-keep-empty pushed`
+	r.run(repeat)
+	isRefused("would revert a hotfix")
+	r.run("echo '# replaces the hotfix' >>config/worker.yaml\n" + repeat)
+	r.run(pipeline)
+
 	r.run(`git tag -f pushed; sed -i 's/^[a-z]/new_&/' config/worker.yaml; git commit -am 'Rename all keys'`)
 	isRefused("--accept-file config/worker.yaml")
 	r.run(`git commit --amend -m 'Rename all keys' -m 'Accept-File:config/worker.yaml'`)
