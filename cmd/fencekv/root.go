@@ -41,6 +41,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 func execute(ctx context.Context, a *cli.App, args []string) int {
 	a.Host = cmp.Or(a.Host, proc.Local)
 	a.Stdout, a.Stderr, a.Progress = term.ConnectOutlets(a.Stdout, a.Stderr, a.Env, proc.WriteOutput)
+	defer cli.FlushMessages(a)
 	root := rootCommand(a)
 	root.SetArgs(slices.Concat([]string{}, args)) // for nil, cobra would use os.Args
 	root.SetIn(a.Stdin)
@@ -72,6 +73,7 @@ file as one transaction, rolls it out to your services, and can undo it.`,
 			if err := checkSystem(cmd, runtime.GOOS); err != nil {
 				return err
 			}
+			cli.QueueMessages(a, cmd)
 			err := a.CompleteFlags(cmd)
 			if err == nil {
 				cli.WarnOfEmptyFlags(a, cmd)

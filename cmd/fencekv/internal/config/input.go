@@ -62,6 +62,7 @@ func (in *input) open(a *cli.App, cmd *cobra.Command, args []string, f *plans.Fl
 			overruled, err = r.Adopt(in.saved.Strategy(), "the target, and make a new plan")
 		}
 	}
+	cli.QueueMessages(a, cmd) // a target or a plan may have switched --rollout on
 	if err := cmp.Or(err, r.Complete(cmd), f.CheckExceptions()); err != nil || !r.HasTarget() {
 		return err
 	}

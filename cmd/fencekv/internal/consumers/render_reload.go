@@ -141,8 +141,8 @@ func (r *renderer) run(ctx context.Context, c proc.Command, mask *masking.Mask, 
 	for _, output := range []struct {
 		of *io.Writer
 		to io.Writer
-	}{{&c.Stdout, term.HandOver(r.app.Stdout)}, {&c.Stderr, term.HandOver(r.app.Stderr)}} {
-		if r.cfg.Watch && proc.HasLostReader(output.to) { // SIGPIPE would kill the script at its first word
+	}{{&c.Stdout, r.app.Stdout}, {&c.Stderr, r.app.Stderr}} {
+		if r.cfg.Watch && proc.HasLostReader(term.HandOver(output.to)) { // SIGPIPE would kill the script at its first word
 			nowhere, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 			if err != nil {
 				return err
@@ -165,12 +165,12 @@ func (r *renderer) run(ctx context.Context, c proc.Command, mask *masking.Mask, 
 // the script has exited.
 func (r *renderer) maskOutput(shown, kept io.Writer, mask *masking.Mask) (_ io.Writer, end func(), _ error) {
 	if mask.IsEmpty() && kept == nil {
-		return shown, func() {}, nil
+		return term.HandOver(shown), func() {}, nil
 	}
-	lines := &masking.Lines{Mask: mask, To: shown}
+	lines := &masking.Lines{Mask: mask, To: term.Relay(shown)}
 	var filter io.Writer = lines
 	if mask.IsEmpty() {
-		filter = shown
+		filter = lines.To
 	}
 	if kept != nil {
 		filter = io.MultiWriter(kept, filter)
@@ -180,7 +180,7 @@ func (r *renderer) maskOutput(shown, kept io.Writer, mask *masking.Mask) (_ io.W
 		return nil, nil, err
 	}
 	return f.File, func() {
-		err := f.Close(shown)
+		err := f.Close(term.HandOver(shown))
 		if lines.Flush(); err != nil {
 			cli.Notef(r.app, "fencekv: the background processes of the script have lost their output: %v\n", err)
 		}
@@ -191,7 +191,7 @@ func (r *renderer) maskOutput(shown, kept io.Writer, mask *masking.Mask) (_ io.W
 // was replaced earlier.
 func (r *renderer) install(ctx context.Context, changes []fileChange) error {
 	if last := len(changes) - 1; last >= 0 && changes[last].out == toStdout {
-		if _, err := r.app.Stdout.Write(changes[last].content); err != nil {
+		if err := term.WriteData(ctx, r.app.Stdout, changes[last].content); err != nil {
 			return err
 		}
 		r.printed, changes = changes[last].content, changes[:last]

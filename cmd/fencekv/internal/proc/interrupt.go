@@ -16,6 +16,11 @@ const (
 
 var interrupted atomic.Bool // this process got SIGINT
 
+var stopSignals atomic.Int64
+
+// StopSignals returns how often this process has got SIGINT or SIGTERM.
+func StopSignals() int64 { return stopSignals.Load() }
+
 // Main runs the program and exits with its exit code. The context ends at SIGINT or SIGTERM, and when
 // WriteOutput finds a closed pipe.
 func Main(run func(context.Context) int) {
@@ -27,6 +32,7 @@ func Main(run func(context.Context) int) {
 	catchLostReaders(cancel)
 	go func() {
 		for s := range signals {
+			stopSignals.Add(1)
 			if s == os.Interrupt {
 				interrupted.Store(true)
 			}

@@ -1,2 +1,3 @@
-// Package term prints for people: tables, colours, diffs and the progress line.
+// Package term prints for people: tables, colours, diffs and the progress line. It also queues output whose
+// reader hangs.
 package term

@@ -182,6 +182,7 @@ type outlet struct {
 	screen   Screen
 	progress *Progress
 	write    WriteFunc
+	queue    atomic.Pointer[queue] // nil until QueueOutlets
 }
 
 // WriteFunc makes each write of an outlet to its stream.
@@ -196,13 +197,16 @@ func ConnectOutlets(stdout, stderr io.Writer, env func(string) string, write Wri
 	connect := func(stream io.Writer) *outlet {
 		screen := ScreenOf(stream, env)
 		screen.seal = seal
-		return &outlet{stream, screen, p, write}
+		return &outlet{to: stream, screen: screen, progress: p, write: write}
 	}
 	return connect(stdout), connect(stderr), p
 }
 
 // Write implements io.Writer.
 func (o *outlet) Write(b []byte) (int, error) {
+	if q := o.queue.Load(); q != nil {
+		return q.write(o, b)
+	}
 	if !o.screen.IsTerminal() {
 		return o.write(o.to, b)
 	}

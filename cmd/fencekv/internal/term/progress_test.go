@@ -23,7 +23,7 @@ func TestMeterCountsOneTry(t *testing.T) {
 func TestOutputErasesProgress(t *testing.T) {
 	var tty strings.Builder
 	p := &Progress{to: &tty, drawn: true}
-	if _, err := io.WriteString(&outlet{&tty, Screen{Columns: 80}, p, io.Writer.Write}, "Sure? "); err != nil {
+	if _, err := io.WriteString(&outlet{to: &tty, screen: Screen{Columns: 80}, progress: p, write: io.Writer.Write}, "Sure? "); err != nil {
 		t.Fatal(err)
 	}
 	if got, want := tty.String(), eraseLine+"Sure? "; got != want {
