@@ -58,6 +58,23 @@ func useHotfixes(d *desk) {
 	d.same("the tree", d.fencekv("export", "prod/", "--typed"), "rps: 100\nworkers: 2\n")
 }
 
+// writeAcceptedFile leaves a saved plan in which a file may replace all its stored keys.
+func writeAcceptedFile(d *desk) {
+	d.start()
+	d.write("prod.target.yaml", "fencekvTarget: 2\nprefix: prod/\nsource: prod.yaml\nrollout: false\n")
+	d.write("prod.yaml", "features: {a: 1, b: 2}\n")
+	d.fencekv("apply", "prod.target.yaml", "--rollout=false")
+	d.write("prod.yaml", "flags: {a: 1, b: 2}\n")
+	d.fencekv("diff", "prod.target.yaml", "--accept-file", "prod.yaml", "--out", "prod.plan")
+}
+
+func useAcceptedFile(d *desk) {
+	d.start()
+	d.refused("--accept-file", d.binary, "apply", "prod.target.yaml", "--yes")
+	d.fencekv("apply", "prod.plan")
+	d.same("the tree", d.fencekv("export", "prod/", "--typed"), "flags:\n  a: 1\n  b: 2\n")
+}
+
 // writeUntested leaves a rollout that has stopped because all its consumers were sick before it.
 func writeUntested(d *desk) {
 	d.start()
@@ -82,6 +99,16 @@ func useUntested(d *desk) {
 	d.write("prod.yaml", "release: 1")
 	d.fencekv("apply", "prod.target.yaml", "--take-over")
 	d.same("the release after the revert", d.fencekv("get", "prod/release"), "1\n")
+}
+
+// useOutage asks why the rollout has stopped. Its consumers are gone, so only its record can tell.
+func useOutage(d *desk) {
+	d.start()
+	untested := d.rolloutStatus().Untested
+	if untested == nil {
+		d.t.Fatal("the rollout is no longer untested")
+	}
+	d.same("the reason", untested.Case, wire.UntestedOutage)
 }
 
 // writeStops leaves the rollout of a target whose canary and its successor have both stopped in good order.

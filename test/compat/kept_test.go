@@ -55,6 +55,8 @@ var keptKinds = []keptKind{
 	{"stops", "0.8.0", writeStops, useStops},
 	{"hotfixes", "0.9.0", writeHotfixes, useHotfixes},
 	{"untested", "0.9.0", writeUntested, useUntested},
+	{"accepted", "0.10.0", writeAcceptedFile, useAcceptedFile},
+	{"outage", "0.10.0", writeUntested, useOutage},
 }
 
 func (k keptKind) archive(r Release) string { return r.file("kept-" + k.name + ".tar.zst") }

@@ -35,6 +35,7 @@ func Releases() []Release {
 		{Version: "0.7.0", Commit: "363a107f", Format: 10},
 		{Version: "0.8.0", Commit: "00e6ee8e", Format: 10},
 		{Version: "0.9.0", Commit: "558b11ac", Format: 10},
+		{Version: "0.10.0", Commit: "0157e4b5", Format: 10},
 	}
 }
 

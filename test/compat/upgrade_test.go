@@ -107,12 +107,17 @@ func TestUpgradeFromEarlierReleases(t *testing.T) {
 }
 
 // If this fails, each pod of a rollback waits for all of --stop-wait, because it doesn't count on the older ones.
-func TestStopWaitBesideLastRelease(t *testing.T) {
-	u := startUpgrade(t, Last())
-	n := u.Nodes[0]
-	n.SetFlag("--stop-wait", "1h")
-	u.replace(n, thisBuild())
-	n.Stop()
+// Nodes of 0.9.0 are asked in another way than later ones.
+func TestStopWaitBesideReleases(t *testing.T) {
+	for _, r := range toBuild(releasesSince("0.9.0")) {
+		t.Run(r.Version, func(t *testing.T) {
+			u := startUpgrade(t, r)
+			n := u.Nodes[0]
+			n.SetFlag("--stop-wait", "1h")
+			u.replace(n, thisBuild())
+			n.Stop()
+		})
+	}
 }
 
 // TestBackupsDuringUpgrade makes backups of an upgraded node with both builds, and restores them

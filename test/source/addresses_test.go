@@ -30,7 +30,7 @@ const releasedAlerts = `BackupOld CannotCommit CertificateEnding ChangeRefused C
 	ConsumersBehind CredentialExpiring DiskFilling DiskLow DiskSlow IssuerFailing LateWrites LeaderFlapping
 	LimitNear LogLinesDropped LoginsRefused MixedVersions NoBackups NoLeader NodeCutOff NodeDown NodeLagging
 	NodeMissing QuotaNear RequestWindowShort RequestsFailing RolloutStuck SnapshotsFailing Unprotected
-	JobOverdue JobRunsLong TwoClusters`
+	JobOverdue JobRunsLong TwoClusters FilesLost`
 
 // releasedPages are the pages in folders that releases name in their messages, packages and files for operators.
 const releasedPages = `configure/exec-render configure/files configure/targets configure/templates develop/databases
