@@ -8,13 +8,14 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
 // rollOutInStages changes app/web/rps and admits nobody. It returns the revision of the change.
 func (f *fleetSite) rollOutInStages() uint64 {
 	f.t.Helper()
 	f.token = f.acquire("app/", "ci").Token
-	record := rollouts.Record{Phase: wire.PhaseRolling, Token: f.token, Stages: &rollouts.Stages{Stage: wire.Stage{Sizes: []string{"1"}, Number: 1}}}
+	record := records.Record{Phase: wire.PhaseRolling, Token: f.token, Stages: &records.Stages{Stage: wire.Stage{Sizes: []string{"1"}, Number: 1}}}
 	f.txn(fmt.Sprintf(`{"op":"put","key":"app/web/rps","value":"2"},{"op":"put","key":%q,"value":%q}`, rollouts.RecordKey("app/web/"), record.Encode()))
 	return f.status().Revision
 }

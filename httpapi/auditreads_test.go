@@ -17,6 +17,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 	"github.com/fencekv/fencekv/snapshot"
 )
 
@@ -316,8 +317,8 @@ func plantSecrets(t *testing.T) *vault {
 	const staged = "app/secrets/staged/"
 	previous := v.put(staged + "db").Revision
 	token := decode[wire.Granted](v.write("POST", wire.RouteAcquire+staged, `{"holder":"ci","ttlMs":60000}`)).Token
-	record := rollouts.Record{
-		Phase: wire.PhaseRolling, Token: token, Previous: previous, Yields: true, Stages: &rollouts.Stages{Stage: wire.Stage{Sizes: []string{"1"}, Number: 1}},
+	record := records.Record{
+		Phase: wire.PhaseRolling, Token: token, Previous: previous, Yields: true, Stages: &records.Stages{Stage: wire.Stage{Sizes: []string{"1"}, Number: 1}},
 	}
 	v.write("POST", wire.RouteTxn, fmt.Sprintf(`{"resource":%q,"tokens":[%d],"ops":[{"op":"put","key":%q,"value":%q},{"op":"put","key":%q,"value":%q}]}`,
 		staged, token, staged+"db", secretOf(staged+"db")+"2", rollouts.RecordKey(staged), record.Encode()))

@@ -14,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/jobs"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
 const (
@@ -63,8 +64,8 @@ func (s layerSite) next(query string, last wire.Config, change func()) wire.Conf
 // stage writes the record of a rollout with one stage before the last, and returns its revision.
 func (s layerSite) stage(prefix string, change uint64, number int64, through uint64, changes ...string) uint64 {
 	s.t.Helper()
-	stages := &rollouts.Stages{Stage: wire.Stage{Sizes: []string{"1"}, Number: number}, Through: through}
-	record := rollouts.Record{Phase: wire.PhaseRolling, Revision: change, Stages: stages}
+	stages := &records.Stages{Stage: wire.Stage{Sizes: []string{"1"}, Number: number}, Through: through}
+	record := records.Record{Phase: wire.PhaseRolling, Revision: change, Stages: stages}
 	changes = append(changes, rollouts.RecordKey(prefix)+"="+string(record.Encode()))
 	return decode[wire.Committed](s.transact(changes...).is(200, wire.Applied)).Revision
 }

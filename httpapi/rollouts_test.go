@@ -10,6 +10,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
 // fleetSite plays the consumers and the pipeline of app/web/.
@@ -58,7 +59,7 @@ func (f *fleetSite) rollOut() {
 	f.t.Helper()
 	f.token = f.acquire("app/", "ci").Token
 	f.acquire(rollouts.PipelineLock("app/web/", f.token), "ci")
-	record := rollouts.Record{Phase: wire.PhaseRolling, Holder: "ci", Token: f.token, Changes: 1, Keys: 2}
+	record := records.Record{Phase: wire.PhaseRolling, Holder: "ci", Token: f.token, Changes: 1, Keys: 2}
 	f.txn(fmt.Sprintf(`{"op":"put","key":"app/web/rps","value":"2"},{"op":"put","key":%q,"value":%q}`, rollouts.RecordKey("app/web/"), record.Encode()))
 }
 
@@ -170,7 +171,7 @@ func TestRolloutKeepsToRights(t *testing.T) {
 	f.headers = []string{g.bearer("web")}
 	equal(t, "reason for web", "", f.status().Consumers[0].Reason)
 
-	record := rollouts.Record{Phase: wire.PhaseRolledBack, Failure: "hidden"}
+	record := records.Record{Phase: wire.PhaseRolledBack, Failure: "hidden"}
 	for _, prefix := range []string{"app/web/", "app/bill/"} {
 		g.as("ops", "PUT", "/v1/kv/"+rollouts.RecordKey(prefix), string(record.Encode())).is(201, wire.Applied)
 	}

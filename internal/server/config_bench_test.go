@@ -18,6 +18,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/certs"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
 const fleetSize, fleetKeys = 1000, 2000
@@ -118,7 +119,7 @@ func (f *fleet) change(b *testing.B, staged bool) time.Duration {
 		return f.deliver(b, put)
 	}
 	stage := func(number int64) fsm.Op {
-		record := rollouts.Record{Phase: wire.PhaseRolling, Stages: &rollouts.Stages{Stage: wire.Stage{Sizes: []string{"1"}, Number: number}}}
+		record := records.Record{Phase: wire.PhaseRolling, Stages: &records.Stages{Stage: wire.Stage{Sizes: []string{"1"}, Number: number}}}
 		return &fsm.Put{Key: rollouts.RecordKey("cfg/0/"), Value: record.Encode()}
 	}
 	held := f.deliver(b, put, stage(1))

@@ -9,21 +9,44 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
+	"github.com/fencekv/fencekv/httpapi/internal/store"
 	"github.com/fencekv/fencekv/httpapi/internal/view"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/history"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
-	"github.com/fencekv/fencekv/internal/sys/randomid"
 )
 
 // AbortRollout ends an unfinished rollout, and undoes its change.
 func (h *Handlers) AbortRollout(w http.ResponseWriter, c *call.Call) error {
-	return (&ending{h: h, c: c, abort: true}).serve(w)
+	return h.endRollout(w, c, true)
 }
 
 // AcceptRollout ends an unfinished rollout, and keeps its change.
 func (h *Handlers) AcceptRollout(w http.ResponseWriter, c *call.Call) error {
-	return (&ending{h: h, c: c}).serve(w)
+	return h.endRollout(w, c, false)
+}
+
+func (h *Handlers) endRollout(w http.ResponseWriter, c *call.Call, abort bool) error {
+	e := &ending{actor: h.Submitter.ActorOf(c), abort: abort}
+	if err := e.readRequest(w, c); err != nil {
+		return err
+	}
+	e.planUndo = func(state *fsm.State, r *rollouts.Live) ([]history.KeyChange, error) {
+		if err := c.StartBuilding(); err != nil {
+			return nil, err
+		}
+		defer c.Ticket.EndBuilding()
+		return PlanAbort(state, e.prefix, r)
+	}
+	state, _, err := h.States.Read(w, c)
+	if err != nil {
+		return err
+	}
+	d, err := e.run(c.Context(), state)
+	if err != nil {
+		return err
+	}
+	return h.Answers.SendDecision(w, c, &d)
 }
 
 // ending is a request to end a rollout. One transaction records the end, and has the old values if it is
@@ -36,9 +59,9 @@ func (h *Handlers) AcceptRollout(w http.ResponseWriter, c *call.Call) error {
 // A pipeline writes only if the record is as it has seen it, so it can't overrule the transaction even before
 // the revoke.
 type ending struct {
-	h     *Handlers
-	c     *call.Call
-	abort bool
+	actor    *store.Actor
+	abort    bool
+	planUndo func(*fsm.State, *rollouts.Live) ([]history.KeyChange, error)
 
 	prefix  string
 	token   uint64 // of the rollout
@@ -46,45 +69,38 @@ type ending struct {
 	request fsm.Request
 }
 
-func (e *ending) serve(w http.ResponseWriter) error {
-	if err := e.readRequest(w); err != nil {
-		return err
-	}
-	state, _, err := e.h.States.Read(w, e.c)
-	if err != nil {
-		return err
-	}
-	record, stored := rollouts.Read(state, e.prefix)
+// run ends the rollout that a state has.
+func (e *ending) run(ctx context.Context, state *fsm.State) (d fsm.Decision, err error) {
+	r := rollouts.Read(state, e.prefix)
 	lock := "" // that the pipeline holds
-	if record != nil && record.Token == e.token {
-		lock = record.HeldLock(state, e.prefix)
+	if r != nil && r.Token == e.token {
+		lock = rollouts.HeldLock(state, e.prefix, e.token)
 	}
 	// Only the log can answer a resend. With this condition, it changes nothing.
 	txn := &fsm.Txn{Resource: e.prefix, Unchanged: []fsm.Unchanged{{Prefix: e.prefix, Since: neverUnchanged}}}
 	if !isResend(state, e.request, e.prefix) {
-		if err := cmp.Or(e.checkRights(state, lock), e.checkRollout(state, record, lock)); err != nil {
-			return err
+		if err := cmp.Or(e.checkRights(state, lock), e.checkRollout(state, r, lock)); err != nil {
+			return d, err
 		}
-		if txn, err = e.plan(state, record, stored.Revision); err != nil {
-			return err
+		if txn, err = e.plan(state, r); err != nil {
+			return d, err
 		}
 	}
-	d, err := e.decide(txn, lock)
-	if err != nil {
-		return problem.WithOutcome(err)
+	if d, err = e.decide(context.WithoutCancel(ctx), txn, lock); err != nil { // a caller who hangs up must not leave it half done
+		return d, problem.WithOutcome(err)
 	}
-	return e.h.Answers.SendDecision(w, e.c, &d)
+	return d, nil
 }
 
-func (e *ending) readRequest(w http.ResponseWriter) (err error) {
+func (e *ending) readRequest(w http.ResponseWriter, c *call.Call) (err error) {
 	var requestErr error
-	e.prefix, err = e.c.Prefix()
-	e.request, requestErr = e.c.StoreRequest()
+	e.prefix, err = c.Prefix()
+	e.request, requestErr = c.StoreRequest()
 	if err := cmp.Or(err, requestErr); err != nil {
 		return err
 	}
 	var body wire.EndRollout
-	if err := e.c.ReadJSON(w, call.MaxJSONBody, &body); err != nil {
+	if err := c.ReadJSON(w, call.MaxJSONBody, &body); err != nil {
 		return err
 	}
 	if e.token = body.Token; e.token == 0 {
@@ -93,7 +109,7 @@ func (e *ending) readRequest(w http.ResponseWriter) (err error) {
 	if len(body.Holder) > fsm.MaxHolderBytes {
 		return problem.Invalid("holder", "is longer than %d bytes", fsm.MaxHolderBytes)
 	}
-	e.caller = cmp.Or(e.c.Who.Principal, body.Holder, call.AddressOf(e.c.Request).String())
+	e.caller = cmp.Or(c.Who.Principal, body.Holder, call.AddressOf(c.Request).String())
 	return fsm.Validate(&fsm.Command{Request: e.request, Op: &fsm.Txn{Resource: e.prefix, Unchanged: []fsm.Unchanged{{Prefix: e.prefix}}}})
 }
 
@@ -103,7 +119,7 @@ func (e *ending) checkRights(state *fsm.State, lock string) error {
 	if lock != "" {
 		resource, right = lock, fsm.RightAdmin
 	}
-	who := e.c.Who
+	who := e.actor.Who
 	if state.Allows(who, fsm.RightWrite, e.prefix) && state.Allows(who, right, resource) && state.Allows(who, fsm.RightWrite, rollouts.RecordKey(e.prefix)) {
 		return nil
 	}
@@ -115,7 +131,7 @@ func (e *ending) checkRights(state *fsm.State, lock string) error {
 }
 
 // checkRollout refuses unless the request can end the rollout of record, which may be nil.
-func (e *ending) checkRollout(state *fsm.State, record *rollouts.Record, lock string) error {
+func (e *ending) checkRollout(state *fsm.State, record *rollouts.Live, lock string) error {
 	refuse := func(code wire.Code, format string, args ...any) error {
 		detail := fmt.Sprintf(format, args...)
 		if others := rollouts.Overlapping(state, e.prefix); len(others) > 0 {
@@ -137,82 +153,81 @@ func (e *ending) checkRollout(state *fsm.State, record *rollouts.Record, lock st
 }
 
 // plan returns the transaction that ends a rollout, without its token.
-func (e *ending) plan(state *fsm.State, record *rollouts.Record, recorded uint64) (*fsm.Txn, error) {
-	unchanged := fsm.Unchanged{Prefix: e.prefix, Since: state.Revision(), IgnoreLeased: state.Level() >= fsm.Level3}
-	txn := &fsm.Txn{Resource: e.prefix, Unchanged: []fsm.Unchanged{unchanged}}
-	record.Phase, record.EndedBy = wire.PhaseDone, e.caller
-	if author, person := state.AuthorOf(e.c.Who.Principal, fsm.Need{Right: fsm.RightWrite, Key: e.prefix}); person != "" {
-		record.EndedBy = view.PersonOf(person).As(author)
+func (e *ending) plan(state *fsm.State, r *rollouts.Live) (*fsm.Txn, error) {
+	name := e.caller
+	if author, person := state.AuthorOf(e.actor.Who.Principal, fsm.Need{Right: fsm.RightWrite, Key: e.prefix}); person != "" {
+		name = view.PersonOf(person).As(author)
 	}
+	ended := r.Record
 	if e.abort {
-		record.Phase, record.Failure = wire.PhaseRolledBack, cmp.Or(e.request.Reason, "it was aborted")
+		ended.Abort(r.Ender(name), cmp.Or(e.request.Reason, "it was aborted"))
+	} else {
+		ended.Accept(r.Ender(name))
 	}
-	if e.abort && record.Previous != 0 { // a run that has only watched the keys knows no old values
-		if err := e.c.StartBuilding(); err != nil {
-			return nil, err
-		}
-		undo, err := planAbort(state, e.prefix, record)
-		if e.c.Ticket.EndBuilding(); err != nil {
-			return nil, err
-		}
-		if len(undo.parts) > 1 {
-			return nil, undo.refuseSize(fmt.Sprintf("Use fencekv rollback with revision %d", undo.to))
-		}
-		e.h.Answers.Reads.AddRestored(e.c, undo.changes)
-		txn.Ops, _ = history.Ops(undo.changes)
-		txn.Rollback, e.request.Reason = state.Level() >= fsm.Level3, history.RollbackReason(record.Previous, record.Failure)
-		if excess := len(e.request.Reason) - fsm.MaxReasonBytes; excess > 0 {
-			return nil, problem.Invalid(wire.HeaderReason, "is %d bytes too long for an abort, which adds the revision to it", excess)
-		}
+	txn := r.Rewrite(state, e.prefix, &ended, state.Revision())
+	if !e.abort || r.Previous == 0 { // a run that has only watched the keys knows no old values
+		return txn, nil
 	}
-	put := &fsm.Put{Key: rollouts.RecordKey(e.prefix), Value: record.Encode(), ContentType: wire.TypeJSON, If: fsm.Condition{Revision: recorded}}
-	txn.Ops = append(txn.Ops, put)
+	changes, err := e.planUndo(state, r)
+	if err != nil {
+		return nil, err
+	}
+	e.actor.AuditRestored(changes)
+	rollouts.AddUndo(state, txn, changes)
+	e.request.Reason = history.RollbackReason(r.Previous, ended.Failure)
+	if excess := len(e.request.Reason) - fsm.MaxReasonBytes; excess > 0 {
+		return nil, problem.Invalid(wire.HeaderReason, "is %d bytes too long for an abort, which adds the revision to it", excess)
+	}
 	return txn, nil
 }
 
-// planAbort returns what undoes a rollout. One in stages outlasts later changes, which must stay.
-func planAbort(state *fsm.State, prefix string, record *rollouts.Record) (*rollbackPlan, error) {
-	if record.Stages == nil {
-		return planRollback(state, prefix, &record.Previous)
+// PlanAbort returns what undoes a rollout in one transaction. One in stages outlasts later changes, which must stay.
+func PlanAbort(state *fsm.State, prefix string, r *rollouts.Live) ([]history.KeyChange, error) {
+	if r.Stages != nil {
+		changes, err := r.PlanUndo(state, prefix, prefix)
+		return changes, goneProblem(err, history.Tree, state, prefix)
 	}
-	changes, err := record.Undo(state, prefix, prefix)
-	return &rollbackPlan{changes: changes}, goneProblem(err, history.Tree, state, prefix)
+	undo, err := planRollback(state, prefix, &r.Previous)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(undo.parts) > 1:
+		return nil, undo.refuseSize(fmt.Sprintf("Use fencekv rollback with revision %d", undo.to))
+	}
+	return undo.changes, nil
 }
 
-// endingTTLMs is the lease of the lock that is taken for the transaction.
-const endingTTLMs = 15_000
-
 // decide has the store decide on txn. lock is the one that the pipeline holds, or "".
-func (e *ending) decide(txn *fsm.Txn, lock string) (fsm.Decision, error) {
-	ctx := context.WithoutCancel(e.c.Context()) // a caller who hangs up must not leave a lock behind
+func (e *ending) decide(ctx context.Context, txn *fsm.Txn, lock string) (d fsm.Decision, err error) {
 	switch {
 	case len(txn.Ops) == 0: // a resend
+		d, err = e.commit(ctx, txn)
 	case lock != "":
-		txn.Tokens = []uint64{e.token}
+		d, err = e.commit(ctx, txn, e.token)
 	default:
-		holder := map[bool]string{true: rollouts.AbortHolder, false: "rollout accept"}[e.abort]
-		granted, err := e.step(ctx, &fsm.Acquire{Resource: e.prefix, Holder: holder, LeaseID: randomid.New(), TTLMs: endingTTLMs})
-		if err != nil || granted.Code != fsm.Granted {
-			granted.RequestID = e.request.ID
-			return granted, err
-		}
-		txn.Tokens = []uint64{granted.Token}
-		defer func() { _, _ = e.step(ctx, &fsm.Release{Resource: e.prefix, LeaseID: granted.LeaseID}) }() // or the lease expires
+		return e.commitUnderLock(ctx, txn)
 	}
-	d, err := e.h.Submitter.Decide(ctx, e.c, fsm.NewDerivedCommand(e.request, txn, fmt.Sprint("end rollout ", e.token, " ", e.abort)))
 	if err != nil || d.Outcome == fsm.OutcomeRefused || !e.abort || lock == "" {
 		return d, err
 	}
-	revoked, err := e.step(ctx, &fsm.Revoke{Resource: lock, Token: e.token, HasToken: true})
+	revoked, err := e.actor.Step(ctx, &fsm.Revoke{Resource: lock, Token: e.token, HasToken: true}, e.request.Reason)
 	if err != nil || revoked.Code != fsm.Revoked && revoked.Code != fsm.LockChanged {
 		return d, &problem.Problem{Code: wire.CodeOutcomeUnknown, Unknown: true} // a resend finishes it
 	}
 	return d, nil
 }
 
-// step has the store decide on an operation before or after the transaction.
-func (e *ending) step(ctx context.Context, op fsm.Op) (fsm.Decision, error) {
-	request := e.request
-	request.ID, request.HasBase, request.Base = randomid.New(), false, 0
-	return e.h.Submitter.Decide(ctx, e.c, fsm.NewCommand(request, op))
+func (e *ending) commitUnderLock(ctx context.Context, txn *fsm.Txn) (fsm.Decision, error) {
+	lock := store.BriefLock{Resource: e.prefix, Holder: "rollout accept", Reason: e.request.Reason}
+	if e.abort {
+		lock.Holder = rollouts.AbortHolder
+	}
+	d, err := e.actor.WithLock(ctx, lock, func(ctx context.Context, token uint64) (fsm.Decision, error) { return e.commit(ctx, txn, token) })
+	d.RequestID = e.request.ID // also if the lock was refused
+	return d, err
+}
+
+func (e *ending) commit(ctx context.Context, txn *fsm.Txn, tokens ...uint64) (fsm.Decision, error) {
+	txn.Tokens = tokens
+	return e.actor.Decide(ctx, fsm.NewDerivedCommand(e.request, txn, fmt.Sprint("end rollout ", e.token, " ", e.abort)))
 }

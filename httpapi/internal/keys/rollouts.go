@@ -35,7 +35,6 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 		Prefix: prefix, MayRead: mayRead, Limit: limit, Stages: stages, Now: h.Access.Clock.Now(),
 		Index: &h.reports, Written: writtenReports(c.Context(), h.Watches.Node),
 	}.Status(state)
-	status.HeldBy = rollouts.HeldBy(state, prefix)
 	list := call.JsonList{Call: c}
 	for _, consumer := range status.Consumers {
 		if err := list.Add(consumer); err != nil {

@@ -36,11 +36,11 @@ func Admit(s *fsm.State, prefixes []string, revision uint64, consumer string) (*
 		for prefix := range recordedAround(s, layer) {
 			written := s.Entry(RecordKey(prefix)).Now.Revision
 			doubtful = doubtful || written > revision
-			r, _ := readStored(s, prefix)
+			r := readStored(s, prefix)
 			if r != nil && r.Stages != nil { // so that an admission raises the revision
 				a.Revision = max(a.Revision, written)
 			}
-			if !r.holdsBack() || r.Stages.admits(s, report) {
+			if !r.holdsBack() || r.admits(s, report) {
 				continue
 			}
 			shared := max(layer, prefix) // the longer one
@@ -69,12 +69,12 @@ type Standing struct {
 // StandingOf returns the standing of a consumer, which is as in Admit.
 func StandingOf(s *fsm.State, layer, consumer string) (standing Standing) {
 	for prefix := range recordedAround(s, layer) {
-		r, _ := readStored(s, prefix)
+		r := readStored(s, prefix)
 		if !r.holdsBack() {
 			continue
 		}
 		standing.DependsOn = append(standing.DependsOn, RecordKey(prefix))
-		if !r.Stages.admits(s, liveEntry(s, consumer)) {
+		if !r.admits(s, liveEntry(s, consumer)) {
 			standing.Excluded = append(standing.Excluded, fmt.Sprint(prefix, r.Revision))
 		}
 	}
@@ -92,8 +92,8 @@ func liveEntry(s *fsm.State, key string) *fsm.Entry {
 	return nil
 }
 
-func (a *Admission) holdBack(s *fsm.State, r *Record, prefix, within string) error {
-	previous, err := r.Undo(s, prefix, within)
+func (a *Admission) holdBack(s *fsm.State, r *Live, prefix, within string) error {
+	previous, err := r.PlanUndo(s, prefix, within)
 	if a.Previous = append(a.Previous, previous...); len(previous) > 0 && !slices.Contains(a.Held, r.Revision) {
 		a.Held, a.Records = append(a.Held, r.Revision), append(a.Records, RecordKey(prefix))
 	}
@@ -101,7 +101,7 @@ func (a *Admission) holdBack(s *fsm.State, r *Record, prefix, within string) err
 }
 
 // isOvertaken reports whether a key may have had the change at a revision, and was written again since.
-func (r *Record) isOvertaken(s *fsm.State, prefix string, revision uint64) bool {
+func (r *Live) isOvertaken(s *fsm.State, prefix string, revision uint64) bool {
 	for e := range history.Entries(s, prefix, "") {
 		if e.Now.Revision <= revision {
 			continue

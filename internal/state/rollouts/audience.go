@@ -31,7 +31,7 @@ func (sc *scope) addAudience(p *wire.StageProgress, all []judged) {
 			checks[j.service] = &wire.ServiceChecks{}
 		}
 		countCheck(checks[j.service], newest)
-		isHeldBack := sc.rollout.holdsBack() && !sc.rollout.Stages.hasAdmitted(newest)
+		isHeldBack := sc.rollout.holdsBack() && !sc.rollout.hasAdmitted(newest)
 		if isHeldBack || j.unrelated && j.fails() {
 			continue
 		}

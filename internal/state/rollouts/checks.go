@@ -54,7 +54,7 @@ func (sc *scope) countAwaiting(consumers []judged, cohorts []*cohort) (n int64) 
 	for _, j := range consumers {
 		p := j.newest()
 		switch {
-		case j.state == "" || sc.rollout.Stages.hasAdmitted(p):
+		case j.state == "" || sc.rollout.hasAdmitted(p):
 		case j.fails(), j.unrelated && p.State != wire.ConsumerHealthy:
 			failing[j.service]++
 			sick[j.service] = sick[j.service] || p.Sick

@@ -13,7 +13,7 @@ import (
 type scope struct {
 	*Fleet
 	prefix  string
-	rollout *Record // nil unless one is unfinished
+	rollout *Live // nil unless one is unfinished
 
 	older map[*service][]*comparison // results of olderCauses
 	stops map[*service]*serviceStops // results of stopsOf
@@ -23,7 +23,7 @@ type scope struct {
 
 func (f *Fleet) newScope(prefix string) *scope {
 	sc := &scope{Fleet: f, prefix: prefix, older: map[*service][]*comparison{}, stops: map[*service]*serviceStops{}}
-	if r, _ := Read(f.s, prefix); r != nil && IsUnfinished(r.Phase) {
+	if r := Read(f.s, prefix); r != nil && IsUnfinished(r.Phase) {
 		sc.rollout = r
 	}
 	sc.works = sync.OnceValue(func() bool {
@@ -212,7 +212,7 @@ func (sc *scope) mayHaveChange(p *process) bool {
 	if p.said == nil {
 		return true
 	}
-	return r.holdsBack() && p.Stages && p.end == expired && r.Stages.hasAdmitted(p) && p.hasEndedSince(r.Stages.Chosen+1) &&
+	return r.holdsBack() && p.Stages && p.end == expired && r.hasAdmitted(p) && p.hasEndedSince(r.Stages.Chosen+1) &&
 		p.earliestEndMs() > sc.changesUnder(sc.prefix).currentMs[r.Revision]
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
 const sharedLayer = "cfg/all/"
@@ -19,7 +20,7 @@ type largeFleet struct {
 	tb        testing.TB
 	s         *fsm.State
 	consumers []*consumer
-	record    rollouts.Record
+	record    records.Record
 	index     *rollouts.Index
 	written   []string // reports since the last poll
 }
@@ -84,10 +85,10 @@ func (f *largeFleet) reportAll(state string) {
 
 func (f *largeFleet) beginRollout(sizes ...string) {
 	change := f.change()
-	f.record = rollouts.Record{
+	f.record = records.Record{
 		Phase: wire.PhaseRolling, Previous: change - 1, Revision: change, Changes: 1,
 		KnowsUnrelated: true, RepeatTrial: true, AllowsStops: true,
-		Stages: &rollouts.Stages{Stage: wire.Stage{Sizes: sizes, Number: 1}},
+		Stages: &records.Stages{Stage: wire.Stage{Sizes: sizes, Number: 1}},
 	}
 	f.writeRecord()
 }

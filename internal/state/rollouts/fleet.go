@@ -23,7 +23,7 @@ type Fleet struct {
 	rollouts    map[string][]*rollout
 	comparisons map[string]*comparison
 	vouched     map[string]version
-	records     map[recordAt]*Record
+	records     map[recordAt]*Live
 	cures       map[serviceChange]*cureFacts
 }
 
@@ -71,7 +71,7 @@ func collectFrom(s *fsm.State, now time.Time, entries iter.Seq[*fsm.Entry]) *Fle
 	f := &Fleet{
 		s: s, nowMs: now.UnixMilli(), past: past{s: s, layers: map[string]*layerPast{}},
 		changes: map[string]*changes{}, rollouts: map[string][]*rollout{}, comparisons: map[string]*comparison{},
-		vouched: map[string]version{}, records: map[recordAt]*Record{}, cures: map[serviceChange]*cureFacts{},
+		vouched: map[string]version{}, records: map[recordAt]*Live{}, cures: map[serviceChange]*cureFacts{},
 	}
 	var processes []*process
 	for e := range entries {
@@ -200,7 +200,7 @@ func (f *Fleet) changesUnder(prefix string) *changes {
 
 // rollout is the record of a prefix.
 type rollout struct {
-	*Record
+	*Live
 	prefix string
 }
 
@@ -210,7 +210,7 @@ func (f *Fleet) unfinishedAround(layers ...string) (all []*rollout) {
 		found, known := f.rollouts[layer]
 		if !known {
 			for prefix := range recordedAround(f.s, layer) {
-				if r, _ := Read(f.s, prefix); r != nil && IsUnfinished(r.Phase) {
+				if r := Read(f.s, prefix); r != nil && IsUnfinished(r.Phase) {
 					found = append(found, &rollout{r, prefix})
 				}
 			}
@@ -233,7 +233,7 @@ func (f *Fleet) wasHeldBack(w write, at uint64) bool {
 		id := recordAt{folder, at}
 		r, known := f.records[id]
 		if !known {
-			r, _ = readStoredAt(f.s, folder, at)
+			r = readStoredAt(f.s, folder, at)
 			f.records[id] = r
 		}
 		if r.holdsBack() && r.Revision == w.revision {

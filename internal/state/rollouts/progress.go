@@ -11,6 +11,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/history"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
 // cohort has the consumers of one service that use a change in stages.
@@ -61,7 +62,7 @@ func (sc *scope) findProgress(all []judged) *wire.StageProgress {
 	if sc.s.Level() >= fsm.Level5 {
 		p.Services = &wire.StageServices{}
 	}
-	if sc.rollout.Policy() == SurvivorTrial {
+	if sc.rollout.Policy() == records.SurvivorTrial {
 		p.Trials.Survivors = []wire.Survivors{}
 	}
 	if !sc.rollout.holdsBack() {
@@ -73,7 +74,7 @@ func (sc *scope) findProgress(all []judged) *wire.StageProgress {
 		}
 		return p
 	}
-	changes, err := sc.rollout.Undo(sc.s, prefix, prefix)
+	changes, err := sc.rollout.PlanUndo(sc.s, prefix, prefix)
 	if err != nil {
 		p.Failure = "the store has not kept the previous values, which the other consumers need: " + err.Error()
 		return p
@@ -121,7 +122,7 @@ func (sc *scope) fillStage(p *wire.StageProgress, places []place, cohorts []*coh
 			return
 		}
 	}
-	sc.rollout.Stages.fill(p, cohorts)
+	sc.rollout.fill(p, cohorts)
 }
 
 // countStage counts the admitted consumers in p, and returns all by their service. The place of one that has
@@ -146,7 +147,7 @@ func (sc *scope) countStage(p *wire.StageProgress, consumers []judged, places []
 		for _, process := range j.processes {
 			isNewest, hasChange := process == j.newest(), process.version().has(change)
 			switch {
-			case process.entry.CreateRevision > st.through(c.id) && !sc.rollout.isSuccessor(process):
+			case process.entry.CreateRevision > st.ThroughFor(c.id) && !sc.rollout.isSuccessor(process):
 				if isNewest && !j.down {
 					c.queue = append(c.queue, process)
 				}
@@ -207,7 +208,7 @@ func (sc *scope) isBlocked(all []judged) bool {
 		case j.unrelated || j.state == wire.ConsumerHealthy || !sc.concerns(j.prefixes):
 			return false
 		case j.state == wire.ConsumerWaiting && !p.version().has(r.Revision):
-			return !failing[p.home] && (!r.holdsBack() || r.Stages.hasAdmitted(p))
+			return !failing[p.home] && (!r.holdsBack() || r.hasAdmitted(p))
 		}
 		return p.version().has(r.Revision) && (p.end == running || !j.service.working.has(r.Revision))
 	})
@@ -216,7 +217,8 @@ func (sc *scope) isBlocked(all []judged) bool {
 func byAge(a, b *process) int { return cmp.Compare(a.entry.CreateRevision, b.entry.CreateRevision) }
 
 // fill adds to p who must be admitted to complete the open stage, or why that can't be done.
-func (st *Stages) fill(p *wire.StageProgress, cohorts []*cohort) {
+func (r *Live) fill(p *wire.StageProgress, cohorts []*cohort) {
+	st := r.Stages
 	open := st.Sizes[:max(st.Number, 1)]
 	spread := slices.Contains(open, wire.StageEach)
 	lacksCanary := func(c *cohort) bool { return len(c.admitted) == 0 && len(c.queue) > 0 }
@@ -250,7 +252,7 @@ func (st *Stages) fill(p *wire.StageProgress, cohorts []*cohort) {
 			admit(c)
 		}
 	}
-	size, _ := StageSize(open[len(open)-1], candidates) // the pipeline has checked it
+	size, _ := records.StageSize(open[len(open)-1], candidates) // the pipeline has checked it
 	for counted < min(size-p.Vacant, candidates) {
 		admit(nextCohort(cohorts, spread))
 	}

@@ -49,6 +49,7 @@ func (q Query) statusIn(f *Fleet) *wire.RolloutStatus {
 	sc := f.newScope(q.Prefix)
 	all := sc.judgeAll(f.instances)
 	status := sc.status(all, q.MayRead, q.Limit)
+	status.HeldBy = heldBy(f.s, q.Prefix)
 	if q.Stages {
 		status.Stages = sc.progress(all)
 	}

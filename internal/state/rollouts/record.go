@@ -6,7 +6,6 @@
 package rollouts
 
 import (
-	"cmp"
 	"encoding/json"
 	"iter"
 	"strings"
@@ -15,49 +14,23 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/history"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
-// Record is what a pipeline stores about the latest rollout of a prefix.
-type Record struct {
-	Phase    string `json:"phase"`
-	Holder   string `json:"holder"`
-	Token    uint64 `json:"token"`
-	Revision uint64 `json:"revision,omitempty"` // of the change; 0 if that is the revision of the record
-	Previous uint64 `json:"previous"`
-	Changes  int64  `json:"changes"`
-	Keys     int    `json:"keys"` // under the prefix after the change
-	Reason   string `json:"reason,omitempty"`
-	Failure  string `json:"failure,omitempty"`
-	EndedBy  string `json:"endedBy,omitempty"` // who has aborted or accepted the rollout
-	Author   string `json:"author,omitempty"`  // the pipeline's principal, if EndedBy has written the record
+// Live is the record of a prefix, together with what follows from the rest of the store. Only the Record can be
+// stored. Its phase would release all consumers if it were stuck, because nodes ignore an unknown one.
+type Live struct {
+	records.Record // requests share its maps and slices, so don't change their contents
 
-	Person wire.Person `json:"person,omitzero"` // who has run the pipeline, like Author
-
-	// Yields says that the pipeline stops when somebody else ends its rollout. That of 0.3.0 would undo it.
-	Yields bool `json:"yields,omitempty"`
-
-	// KnowsUnrelated says that the pipeline undoes nothing for a consumer that is wire.Consumer.Unrelated.
-	KnowsUnrelated bool `json:"knowsUnrelated,omitempty"`
-
-	// These two store the Policy. Use its methods instead.
-	RepeatTrial bool `json:"repeatTrial,omitempty"`
-	AllowsStops bool `json:"allowsStops,omitempty"`
-
-	// Passed has the services in which a process has outlasted a bake, by serviceID, each with the
-	// wire.Survivors.Processes of that time. Nodes before 0.9.0 ignore it.
-	Passed map[string]int64 `json:"passed,omitempty"`
-
-	// Untested is the wire.Untested.Case for which the pipeline has stopped. The phase stays, because older nodes
-	// ignore a record with an unknown phase.
-	Untested string `json:"untested,omitempty"`
-
-	Stages *Stages `json:"stages,omitempty"` // nil if all consumers get the change at once
+	Phase  string // also stuck or superseded
+	Author string // who has run the pipeline
+	Person wire.Person
+	Value  *fsm.Value // that holds the Record
 }
 
-// Encode returns the value to store.
-func (r *Record) Encode() []byte {
-	value, _ := json.Marshal(r) // strings and numbers can't fail
-	return value
+// Ender returns how the record names somebody else who ends the rollout.
+func (r *Live) Ender(name string) records.Ender {
+	return records.Ender{Name: name, Author: r.Author, Person: r.Person}
 }
 
 const recordSuffix = "@rollout"
@@ -118,7 +91,7 @@ func IsUndo(s *fsm.State, prefix string, to uint64) bool {
 func RecordsUndo(txn *fsm.Txn) bool {
 	for key, put := range fsm.Writes(txn) {
 		if put != nil && strings.HasSuffix(key, recordSuffix) && key == RecordKey(txn.Resource) {
-			var r Record
+			var r records.Record
 			return json.Unmarshal(put.Value, &r) == nil && r.Phase == wire.PhaseRolledBack
 		}
 	}
@@ -127,7 +100,7 @@ func RecordsUndo(txn *fsm.Txn) bool {
 
 // latest returns the latest rollout of a prefix, or nil.
 func latest(s *fsm.State, prefix string) *wire.Rollout {
-	r, stored := Read(s, prefix)
+	r := Read(s, prefix)
 	if r == nil {
 		return nil
 	}
@@ -135,83 +108,74 @@ func latest(s *fsm.State, prefix string) *wire.Rollout {
 		Prefix: prefix, Phase: r.Phase, Holder: oneLine(r.Holder, maxName), Author: oneLine(r.Author, maxName), Token: r.Token,
 		Person:   wire.Person{ID: oneLine(r.Person.ID, maxName), Name: oneLine(r.Person.Name, maxName)},
 		Revision: r.Revision, Previous: r.Previous, Changes: r.Changes,
-		Reason: oneLine(r.Reason, maxReason), Failure: oneLine(r.Failure, maxReason), At: wire.FormatTime(stored.WallMs),
-		EndedBy: oneLine(r.EndedBy, maxName), Recorded: stored.Revision, Stage: r.Stages.describe(),
+		Reason: oneLine(r.Reason, maxReason), Failure: oneLine(r.Failure, maxReason), At: wire.FormatTime(r.Value.WallMs),
+		EndedBy: oneLine(r.EndedBy, maxName), Recorded: r.Value.Revision, Stage: r.describeStage(),
 	}
 }
 
-// Read returns the record of a prefix with the phase that it has now, and the value that holds it. Both are
-// nil if there is none. Requests share the maps and slices of its stages, so don't change their contents.
-func Read(s *fsm.State, prefix string) (*Record, *fsm.Value) {
-	r, stored := readStored(s, prefix)
+// Read returns the latest rollout of a prefix, or nil.
+func Read(s *fsm.State, prefix string) *Live {
+	r := readStored(s, prefix)
 	switch {
-	case r == nil || !IsUnderWay(r.Phase) || r.isWatched(s, prefix):
+	case r == nil || !r.IsOpen() || r.isWatched(s, prefix):
 	case r.isSuperseded(s, prefix):
 		r.Phase = wire.PhaseSuperseded
 	default:
 		r.Phase = wire.PhaseStuck
 	}
-	return r, stored
+	return r
 }
 
 // readStored is like Read, with the phase that was recorded.
-func readStored(s *fsm.State, prefix string) (*Record, *fsm.Value) {
+func readStored(s *fsm.State, prefix string) *Live {
 	return readStoredAt(s, prefix, fsm.MaxNumber)
 }
 
 // readStoredAt is readStored for an earlier revision. It finds nothing if the store has forgotten that.
-func readStoredAt(s *fsm.State, prefix string, revision uint64) (*Record, *fsm.Value) {
+func readStoredAt(s *fsm.State, prefix string, revision uint64) *Live {
 	e := s.Entry(RecordKey(prefix))
 	if e == nil {
-		return nil, nil
+		return nil
 	}
 	stored, _ := s.ValueAt(e, revision)
 	if stored == nil {
-		return nil, nil
+		return nil
 	}
-	var shared *Record
+	var shared *records.Record
 	if stored == e.Now {
-		shared = decodeOnce(s, slotID{key: e.Key}, []*fsm.Value{stored}, func() (*Record, int) {
+		shared = decodeOnce(s, slotID{key: e.Key}, []*fsm.Value{stored}, func() (*records.Record, int) {
 			r := decodeRecord(stored)
-			return r, len(stored.Data) + r.sizeWithoutTexts()
+			return r, len(stored.Data) + sizeWithoutTexts(r)
 		})
 	} else {
 		shared = decodeRecord(stored)
 	}
 	if shared == nil {
-		return nil, nil
+		return nil
 	}
-	r := *shared
-	if r.Stages != nil {
-		r.Stages = new(*r.Stages)
-	}
+	r := &Live{Record: *shared, Phase: shared.Phase, Author: shared.Author, Person: shared.Person, Value: stored}
 	if s.Level() < fsm.Level6 { // older nodes must come to the same result
-		r.SetPolicy(SingleTrial)
+		r.SetPolicy(records.SingleTrial)
 	}
-	if r.Stages != nil && !r.Policy().HasSuccessors() {
-		r.Stages.Successors = nil
-	}
+	r.DropUnusedSuccessors()
 	if r.EndedBy == "" {
 		r.Author, r.Person = stored.Author, personOf(stored)
 	}
-	return &r, stored
+	return r
 }
 
 // decodeRecord returns nil if v is no record.
-func decodeRecord(v *fsm.Value) *Record {
-	var r Record
-	if v.Deleted || json.Unmarshal(v.Data, &r) != nil {
+func decodeRecord(v *fsm.Value) *records.Record {
+	var r records.Record
+	if v.Deleted || json.Unmarshal(v.Data, &r) != nil || !r.IsValid() {
 		return nil
 	}
-	if r.Phase != wire.PhaseDone && r.Phase != wire.PhaseRolledBack && !IsUnderWay(r.Phase) {
-		return nil // somebody uses the key for something else
-	}
-	r.Revision = cmp.Or(r.Revision, v.Revision)
+	r.Stored(v.Revision)
 	return &r
 }
 
 // sizeWithoutTexts returns about how much memory r takes, which may be nil.
-func (r *Record) sizeWithoutTexts() int {
+func sizeWithoutTexts(r *records.Record) int {
 	words := 42
 	if r != nil {
 		words += 5 * len(r.Passed)
@@ -230,16 +194,16 @@ func IsUnderWay(phase string) bool { return phase == wire.PhaseRolling || phase 
 func IsUnfinished(phase string) bool { return IsUnderWay(phase) || phase == wire.PhaseStuck }
 
 // isWatched reports whether the pipeline is alive, and can still write the old values back.
-func (r *Record) isWatched(s *fsm.State, prefix string) bool {
+func (r *Live) isWatched(s *fsm.State, prefix string) bool {
 	f := s.Fence(PipelineLock(prefix, r.Token))
-	return f != nil && f.Lock != nil && r.HeldLock(s, prefix) != ""
+	return f != nil && f.Lock != nil && HeldLock(s, prefix, r.Token) != ""
 }
 
-// HeldLock returns the lock with the token of the rollout, which is prefix or one above it. It returns ""
+// HeldLock returns the lock with the token of a rollout, which is prefix or one above it. It returns ""
 // unless that lock is held.
-func (r *Record) HeldLock(s *fsm.State, prefix string) string {
+func HeldLock(s *fsm.State, prefix string, token uint64) string {
 	for folder := range foldersOf(prefix) {
-		if f := s.Fence(folder); f != nil && f.Lock != nil && f.Lock.Token == r.Token {
+		if f := s.Fence(folder); f != nil && f.Lock != nil && f.Lock.Token == token {
 			return f.Resource
 		}
 	}
@@ -263,7 +227,7 @@ func Holding(s *fsm.State, lock string, token uint64) *wire.Rollout {
 
 // isSuperseded reports whether the keys differ from those that the rollout wrote. It counts them to
 // find a delete. Deleted keys are forgotten after a while, and the rollout would then be stuck again.
-func (r *Record) isSuperseded(s *fsm.State, prefix string) bool {
+func (r *Live) isSuperseded(s *fsm.State, prefix string) bool {
 	if r.Stages != nil {
 		return r.isOverwritten(s, prefix)
 	}

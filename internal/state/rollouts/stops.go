@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
 // Cron tasks, migrations and recycled workers stop in good order all the time. So does a service whose liveness
@@ -17,21 +18,9 @@ import (
 //     if the service has no other canary.
 //  4. A service that has passed a bake may end altogether, as a job does, unless a further process has had the change.
 
-// NotePassed notes that a process of a service has outlasted the bake, and reports whether that is news.
-func (r *Record) NotePassed(s wire.Survivors) bool {
-	if r.Passed[s.Service] == s.Processes {
-		return false
-	}
-	if r.Passed == nil {
-		r.Passed = map[string]int64{}
-	}
-	r.Passed[s.Service] = s.Processes
-	return true
-}
-
 // isExempt reports whether the stops of a service mean nothing to the rollout.
 func (sc *scope) isExempt(s *service) bool {
-	return sc.rollout.Policy() == SurvivorTrial && !sc.stopsOf(s).needsSurvivor
+	return sc.rollout.Policy() == records.SurvivorTrial && !sc.stopsOf(s).needsSurvivor
 }
 
 // serviceStops says what the orderly stops of one service mean.
@@ -95,7 +84,7 @@ func (sc *scope) needsSurvivor(all []*process, first *process) bool {
 func byEnd(a, b *process) int { return cmp.Compare(a.entry.Now.Revision, b.entry.Now.Revision) }
 
 // changedAt returns the revision of the change. A pipeline that resumes it without stages knows only one before it.
-func (r *Record) changedAt() uint64 {
+func (r *Live) changedAt() uint64 {
 	if r.Changes == 0 {
 		return cmp.Or(r.Previous, r.Revision)
 	}
@@ -122,7 +111,7 @@ func (sc *scope) ranBefore(p *process) bool {
 
 // addSurvivors adds the services that have tried the change, and need a process that outlasts the bake.
 func (sc *scope) addSurvivors(p *wire.StageProgress, all []judged) {
-	if sc.rollout.Policy() != SurvivorTrial {
+	if sc.rollout.Policy() != records.SurvivorTrial {
 		return
 	}
 	reports, tried := map[*service][]uint64{}, map[*service]bool{}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
 // A deployment and a bad value can end a process in the same way. In a RepeatedTrial, nobody guesses which
@@ -35,7 +36,7 @@ type place struct {
 	ended   *process
 	meaning endCase    // of that end
 	id      uint64     // as in Stages.Successors: the revision at which the report of its first process was created
-	earlier []*process // that had ended in it before; only in a SurvivorTrial
+	earlier []*process // that had ended in it before; only in a records.SurvivorTrial
 }
 
 // newTrials returns wire.StageProgress.Trials, without any places.
@@ -50,8 +51,8 @@ func newTrials(s *fsm.State) *wire.Trials {
 }
 
 // isSuccessor reports whether the record has admitted a process to a vacant place.
-func (r *Record) isSuccessor(p *process) bool {
-	return r.Stages != nil && r.Stages.hasSuccessor(p.entry.CreateRevision)
+func (r *Live) isSuccessor(p *process) bool {
+	return r.Stages != nil && r.Stages.HasSuccessor(p.entry.CreateRevision)
 }
 
 // isSilent reports whether a failure is known to consist of ends that nobody has explained.
@@ -112,9 +113,9 @@ func (sc *scope) collectEnd(ends []*process, n int) endFacts {
 }
 
 // findFinalEnd returns the first of an instance's ends on trial that a policy counts against the change, or nil.
-func (sc *scope) findFinalEnd(ends []*process, policy Policy) *process {
+func (sc *scope) findFinalEnd(ends []*process, policy records.Policy) *process {
 	for n, p := range ends {
-		if policy.judgeEnd(sc.collectEnd(ends, n)) == finalEnd {
+		if judgeEnd(policy, sc.collectEnd(ends, n)) == finalEnd {
 			return p
 		}
 	}
@@ -140,16 +141,16 @@ func (sc *scope) findPlaces(p *wire.StageProgress, all []judged) (places []place
 		ends := sc.endsOnTrial(j.instance, j.prefixes)
 		if again := sc.findFinalEnd(ends, policy); again != nil {
 			p.Failure = fmt.Sprintf(second, again.Name)
-			onlyStops = onlyStops && sc.findFinalEnd(ends, SurvivorTrial) == nil
+			onlyStops = onlyStops && sc.findFinalEnd(ends, records.SurvivorTrial) == nil
 			continue
 		}
 		for n, ended := range ends {
-			meaning := policy.judgeEnd(sc.collectEnd(ends, n))
+			meaning := judgeEnd(policy, sc.collectEnd(ends, n))
 			places = append(places, place{judged: j, ended: ended, meaning: meaning, id: ended.entry.CreateRevision})
 		}
 	}
 	p.Trials.OnlyStops = p.Failure != "" && onlyStops
-	if policy == SurvivorTrial {
+	if policy == records.SurvivorTrial {
 		places = sc.mergePlaces(p, places)
 	}
 	if p.Failure == "" && sc.rollout.Stages != nil && sc.missesSuccessor() {

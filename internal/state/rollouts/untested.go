@@ -13,12 +13,12 @@ var whyUntested = map[string]string{
 	wire.UntestedRelapse: "a consumer got sick after its service had recovered with the change",
 }
 
-// NoteUntested notes that the pipeline stops without an undo. s is the last status that it has read.
-func (r *Record) NoteUntested(s *wire.RolloutStatus) {
-	r.Untested = caseOfFailures(s.SickServices)
+// UntestedCase returns the wire.Untested.Case for a pipeline that stops without an undo. s is its last status.
+func UntestedCase(s *wire.RolloutStatus) string {
 	if s.Untested != nil {
-		r.Untested = s.Untested.Case
+		return s.Untested.Case
 	}
+	return caseOfFailures(s.SickServices)
 }
 
 func caseOfFailures(sick []wire.SickService) string {

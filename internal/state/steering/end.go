@@ -66,12 +66,8 @@ func (d *decision) hasBrokenService(failure Failure) bool {
 func serviceOf(c wire.Consumer) string { return strings.Join(c.Prefixes, wire.LayerSeparator) }
 
 func (d *decision) beginUndo() {
+	d.Record.Undo("") // the caller has the words
 	d.Activity, d.wait, d.clock = Undoing, wait{}, nil
-	d.Record.Phase = wire.PhaseRolledBack
-	d.Record.Passed = nil // no space was set aside for these, or for successors
-	if d.Record.Stages != nil {
-		d.Record.Stages.Successors = nil
-	}
 }
 
 func (d *decision) afterUndoing() Step {

@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the actual steps into the scenarios")
@@ -72,7 +72,7 @@ type run struct {
 	now     time.Time
 	state   State
 	step    Step
-	stored  rollouts.Record
+	stored  records.Record
 	printed string // the last step
 }
 
@@ -105,11 +105,11 @@ func (r *run) follow(line string) {
 
 func (r *run) start(words []string) {
 	settings := Settings{Timeout: time.Minute, MinConsumers: 1}
-	record := rollouts.Record{Phase: wire.PhaseRolling, Token: token, Revision: revision}
+	record := records.Record{Phase: wire.PhaseRolling, Token: token, Revision: revision}
 	for _, word := range words {
 		switch name, value, _ := strings.Cut(word, "="); name {
 		case "stages":
-			record.Stages = &rollouts.Stages{Stage: wire.Stage{Sizes: strings.Split(value, ","), Number: 1}}
+			record.Stages = &records.Stages{Stage: wire.Stage{Sizes: strings.Split(value, ","), Number: 1}}
 		case "bake":
 			settings.Bake = r.duration(value)
 		case "check":
@@ -121,10 +121,10 @@ func (r *run) start(words []string) {
 		case "undoes-untested":
 			settings.UndoesUntested = true
 		case "repeat-trial":
-			record.SetPolicy(rollouts.RepeatedTrial)
+			record.SetPolicy(records.RepeatedTrial)
 		case "target":
 			settings.SkipsIdleBakes = true
-			record.SetPolicy(rollouts.SurvivorTrial)
+			record.SetPolicy(records.SurvivorTrial)
 		default:
 			r.t.Fatalf("unknown setting %q", word)
 		}

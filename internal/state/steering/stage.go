@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
 const checkInterval = 5 * time.Second
@@ -39,7 +39,7 @@ func (d *decision) beginStage() Step {
 
 func (d *decision) beginFilling() Step {
 	d.Activity = Filling
-	if d.Record.Policy() == rollouts.SurvivorTrial {
+	if d.Record.Policy() == records.SurvivorTrial {
 		d.clock = newStageClock(d.Timeout, d.Bake, d.Now)
 	}
 	return Step{Action: Watch}
@@ -90,7 +90,7 @@ func (d *decision) startBake() Step {
 		d.beginBake()
 		return d.pollBake()
 	}
-	d.Record.Phase = wire.PhaseBaking
+	d.Record.BeginBake()
 	return Step{Action: Bake}
 }
 
@@ -129,7 +129,7 @@ func (d *decision) pollBake() Step {
 func (d *decision) passStage() Step {
 	s := d.Status
 	if !d.HoldsBack() {
-		d.Record.Phase, d.Record.Passed = wire.PhaseDone, nil
+		d.Record.Finish()
 		return Step{Action: Finish}
 	}
 	d.passed = &passedStage{hasHeldBack: s.Stages.Consumers > s.Stages.Admitted, healthy: s.Counts.Healthy, newestSurvivor: newestSurvivor(s)}

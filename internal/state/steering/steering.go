@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
 // Settings don't change during a run.
@@ -46,13 +46,13 @@ const (
 // State is all that a pipeline remembers between two steps. Next never changes the one that it gets.
 type State struct {
 	Settings
-	Record   rollouts.Record // as the step must store it
+	Record   records.Record // as the step must store it
 	Activity Activity
 
 	last  Action // of the previous step
 	wait  wait
 	bake  bake
-	clock *stageClock // of the open stage; nil except in a rollouts.SurvivorTrial
+	clock *stageClock // of the open stage; nil except in a records.SurvivorTrial
 
 	canaries int          // counts the admissions of consumers for whom no other one can speak
 	bakeFrom uint64       // the highest wire.Trials.BakeFrom
@@ -74,7 +74,7 @@ type Facts struct {
 }
 
 // Start returns the first state and step of a run that has stored a record.
-func Start(settings Settings, record rollouts.Record, now time.Time) (State, Step) {
+func Start(settings Settings, record records.Record, now time.Time) (State, Step) {
 	d := decision{State: State{Settings: settings, Record: record}, Facts: Facts{Now: now}}
 	return d.conclude(d.beginStage())
 }

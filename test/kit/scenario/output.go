@@ -37,7 +37,6 @@ func viewer(s *step) func(key string) bool {
 func (w *world) printStatus(s *step) {
 	prefix := w.firstArg(s)
 	status := rollouts.Query{Prefix: prefix, MayRead: viewer(s), Limit: wire.MaxPage}.Status(w.s)
-	status.HeldBy = rollouts.HeldBy(w.s, prefix)
 	w.print(status.State+":", w.fields(status.Counts), w.fields(*status, "State", "Counts", "Prefix", "Revision", "Consumers", "Rollout", "Change", "Causes"))
 	if r := status.Rollout; r != nil {
 		w.print("rollout", w.nameOf(r.Revision), r.Phase, w.fields(*r, "Prefix", "Phase", "Revision"))

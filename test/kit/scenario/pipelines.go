@@ -8,12 +8,13 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
 // pipeline writes what apply --rollout writes, but decides nothing. The scenario does that.
 type pipeline struct {
 	prefix      string
-	record      rollouts.Record
+	record      records.Record
 	lock, alive *lease
 	back        []fsm.Op // undoes its change
 }
@@ -25,42 +26,41 @@ func (w *world) beginRollout(s *step) {
 	w.pipelines[p.prefix] = p
 	ops := w.parseWrites(s, s.args[1:])
 	r := &p.record
-	*r = rollouts.Record{Phase: wire.PhaseRolling, Holder: "ci", Token: p.lock.token, Changes: int64(len(ops)), Yields: true, KnowsUnrelated: true}
+	*r = records.Begin("ci", p.lock.token, len(ops), "")
+	var previous uint64
 	if len(ops) > 0 {
-		r.Previous = w.s.Revision()
+		previous = w.s.Revision()
 	}
+	keys, deleted := w.prepareWrites(p, ops)
+	r.PlanTree(keys, previous)
 	if sizes := s.takeList("stages"); len(sizes) > 0 {
-		r.Stages = &rollouts.Stages{Stage: wire.Stage{Sizes: sizes, Number: 1}}
-	}
-	for e := range w.s.Entries(p.prefix, "") {
-		if !e.Now.Deleted && !e.Now.Leased {
-			r.Keys++
-		}
-	}
-	for key, put := range fsm.Writes(&fsm.Txn{Ops: ops}) {
-		w.prepareWrite(p, key, put == nil)
+		r.PlanStages(sizes, deleted)
 	}
 	w.override(r, s.json)
-	written := w.writeRecord(p, ops...)
-	r.Revision = cmp.Or(r.Revision, written)
+	r.Stored(w.writeRecord(p, ops...))
 	s.label = cmp.Or(s.label, "watch")
 }
 
-// prepareWrite notes a write of the change in the record, and how to undo it.
-func (w *world) prepareWrite(p *pipeline, key string, deletes bool) {
-	if e := w.s.Entry(key); e != nil && !e.Now.Deleted {
-		p.back = append(p.back, &fsm.Put{Key: key, Value: e.Now.Data})
-	} else {
-		p.back = append(p.back, &fsm.Delete{Key: key})
-		p.record.Keys++
+// prepareWrites notes how to undo a change. It returns how many keys that leaves, and those that it deletes.
+func (w *world) prepareWrites(p *pipeline, ops []fsm.Op) (keys int, deleted []string) {
+	for e := range w.s.Entries(p.prefix, "") {
+		if !e.Now.Deleted && !e.Now.Leased {
+			keys++
+		}
 	}
-	if !deletes {
-		return
+	for key, put := range fsm.Writes(&fsm.Txn{Ops: ops}) {
+		if e := w.s.Entry(key); e != nil && !e.Now.Deleted {
+			p.back = append(p.back, &fsm.Put{Key: key, Value: e.Now.Data})
+		} else {
+			p.back = append(p.back, &fsm.Delete{Key: key})
+			keys++
+		}
+		if put == nil {
+			keys--
+			deleted = append(deleted, strings.TrimPrefix(key, p.prefix))
+		}
 	}
-	p.record.Keys--
-	if st := p.record.Stages; st != nil {
-		st.Deleted = append(st.Deleted, strings.TrimPrefix(key, p.prefix))
-	}
+	return keys, deleted
 }
 
 func (w *world) writeRecord(p *pipeline, ops ...fsm.Op) (revision uint64) {
@@ -130,14 +130,14 @@ func (w *world) changeRecord(s *step) {
 
 func (w *world) finish(s *step) {
 	p := w.pipelineOf(s)
-	p.record.Phase = wire.PhaseDone
+	p.record.Finish()
 	w.writeRecord(p)
 	w.abandon(s)
 }
 
 func (w *world) undo(s *step) {
 	p := w.pipelineOf(s)
-	p.record.Phase, p.record.Failure = wire.PhaseRolledBack, "a consumer has failed"
+	p.record.Undo("a consumer has failed")
 	s.label = cmp.Or(s.label, "undo")
 	w.nameChange(s, w.writeRecord(p, p.back...))
 	w.abandon(s)
@@ -151,7 +151,7 @@ func (w *world) abandon(s *step) {
 
 func (w *world) stopUntested(s *step) {
 	p := w.pipelineOf(s)
-	p.record.NoteUntested(rollouts.Collect(w.s).Status(p.prefix, viewer(s)))
+	p.record.StopUntested(rollouts.UntestedCase(rollouts.Collect(w.s).Status(p.prefix, viewer(s))))
 	w.writeRecord(p)
 	w.abandon(s)
 }
@@ -160,10 +160,12 @@ func (w *world) resume(s *step) {
 	p := w.pipelineOf(s)
 	p.lock = w.lock(p.prefix)
 	p.alive = w.lock(rollouts.PipelineLock(p.prefix, p.lock.token))
-	r := &p.record
-	r.Token, r.Untested = p.lock.token, ""
-	if r.Stages == nil { // such a run only watches the keys
-		r.Revision, r.Changes = 0, 0
+	stuck, r := p.record, &p.record
+	*r = records.Begin("ci", p.lock.token, 0, stuck.Reason)
+	r.PlanTree(stuck.Keys, stuck.Previous)
+	r.SetPolicy(stuck.Policy())
+	if stuck.Stages != nil { // otherwise the run only watches the keys
+		r.Continue(&stuck, stuck.Policy())
 	}
-	r.Revision = cmp.Or(r.Revision, w.writeRecord(p))
+	r.Stored(w.writeRecord(p))
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/history"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 	"github.com/fencekv/fencekv/snapshot"
 )
 
@@ -92,7 +93,7 @@ func (tr *Transcript) Add(at fsm.Position, entry []byte) {
 	tr.addWrites(writes)
 	for _, prefix := range slices.Sorted(maps.Keys(tr.pipelines)) {
 		p, f := tr.pipelines[prefix], tr.s.Fence(rollouts.PipelineLock(prefix, tr.pipelines[prefix].token))
-		if p.alive && (f == nil || f.Lock == nil || (&rollouts.Record{Token: p.token}).HeldLock(tr.s, prefix) == "") {
+		if p.alive && (f == nil || f.Lock == nil || rollouts.HeldLock(tr.s, prefix, p.token) == "") {
 			p.alive = false
 			tr.add(event{wallMs, 0, "abandon " + prefix})
 		}
@@ -209,7 +210,7 @@ func (tr *Transcript) addWrites(writes []fsm.Change) {
 }
 
 func (tr *Transcript) recordStep(prefix string, v *fsm.Value) string {
-	var r rollouts.Record
+	var r records.Record
 	tr.check(json.Unmarshal(v.Data, &r))
 	verb := "record"
 	if p := tr.pipelines[prefix]; p == nil || p.token != r.Token {

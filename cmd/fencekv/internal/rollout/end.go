@@ -15,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 	"github.com/fencekv/fencekv/internal/text/jsonerror"
 	"github.com/fencekv/fencekv/internal/text/shell"
 )
@@ -217,11 +218,12 @@ func acceptStuck(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, 
 	if s.State != wire.RolloutStuck {
 		return fmt.Errorf("%s has no stuck rollout\nNothing was changed", prefix)
 	}
-	var record rollouts.Record
+	var record records.Record
 	if err := jsonerror.Unmarshal(stored.Value, &record); err != nil {
 		return fmt.Errorf("read %s: %w", key, err)
 	}
-	record.Phase, record.Revision = wire.PhaseDone, s.Rollout.Revision
+	record.Stored(stored.Revision)
+	record.AcceptUnderLock()
 	_, err = c.Put(ctx, key, record.Encode(), client.If(client.AtRevision(stored.Revision)), client.ContentType(wire.TypeJSON), client.Reason("accepted"))
 	if err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
 // Help describes the Flags.
@@ -95,15 +95,15 @@ func (r *Flags) CheckValues() error {
 		return errors.New("--bake and --min-consumers must not be negative, and --rollout-timeout must be above 0")
 	}
 	isBlank := r.flags.Changed("stages") && len(r.stages) == 0 && !r.HasTarget() // that turns off those of a target
-	if isBlank || len(r.stages) > rollouts.MaxStages {
-		return fmt.Errorf("--stages needs 1 to %d sizes, such as 1,25%%", rollouts.MaxStages)
+	if isBlank || len(r.stages) > records.MaxStages {
+		return fmt.Errorf("--stages needs 1 to %d sizes, such as 1,25%%", records.MaxStages)
 	}
 	largest := map[bool]int64{} // of shares, and of numbers
 	for i, size := range r.stages {
 		if size == wire.StageEach && !slices.Contains(r.stages[:i], size) {
 			continue
 		}
-		n, err := rollouts.StageSize(size, 100)
+		n, err := records.StageSize(size, 100)
 		if err != nil {
 			return fmt.Errorf("--stages: %w\nThe last stage, for all consumers, follows by itself", err)
 		}

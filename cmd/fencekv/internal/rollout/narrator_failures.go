@@ -11,7 +11,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 	"github.com/fencekv/fencekv/internal/state/steering"
 )
 
@@ -67,7 +67,7 @@ func (n *narrator) adviseEnds(step steering.Step) string {
 		return "Find out why it stopped: the new values may make a liveness probe fail" + n.adviseShorterBake(step.Stop.Longest)
 	}
 	isSilent := step.Failure == steering.Died || step.Failure == steering.Deserted
-	if isSilent && n.state.Record.Policy() == rollouts.SingleTrial {
+	if isSilent && n.state.Record.Policy() == records.SingleTrial {
 		const how = "To let a successor try the change first"
 		return "A deployment or a scale-in looks the same" + cmp.Or(n.adviseLine(how, "repeat-trial: true"), ". "+how+", add --repeat-trial\n"+targets)
 	}
@@ -79,7 +79,7 @@ func (n *narrator) adviseEnds(step steering.Step) string {
 	lacksSuccessor := steering.Unfilled(s) > 0 && isTimeout
 	switch {
 	case s.Stages.Failure == "" && !lacksSuccessor, steering.HasReportedFailure(s):
-	case n.state.Record.Policy() == rollouts.SurvivorTrial && steering.Survivors(s) == nil:
+	case n.state.Record.Policy() == records.SurvivorTrial && steering.Survivors(s) == nil:
 		return "The node that judged this runs fencekv 0.7.0, which counts even orderly stops against a change\n" +
 			"If these were cron tasks or a deployment, upgrade all nodes, or apply the change while none runs"
 	case s.Stages.Trials.OnlyStops:

@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +19,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 	"github.com/fencekv/fencekv/internal/state/steering"
 )
 
@@ -46,7 +46,7 @@ type pipeline struct {
 // Run rolls a plan out. ctx ends when the lock of the prefix is lost, or at Ctrl-C.
 func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.Plan, token uint64, f *plans.Flags) error {
 	ready := r.newPreparation(a, c, plan)
-	ready.record = rollouts.Record{Phase: wire.PhaseRolling, Holder: cli.DefaultHolder(a), Token: token, Changes: int64(len(plan.Changes)), Reason: f.Reason, Yields: true, KnowsUnrelated: true}
+	ready.record = records.Begin(cli.DefaultHolder(a), token, len(plan.Changes), f.Reason)
 	if err := ready.prepare(ctx, plan); err != nil {
 		return err
 	}
@@ -65,16 +65,16 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 	defer func() { _ = alive.Release(context.WithoutCancel(ctx)) }() // if this fails, the lease ends by itself
 	// The health of the service decides how a rollout ends, not the reader of its log.
 	a.Host.OutliveReaders()
+	var written uint64
 	if len(p.changes) == 0 {
-		var written uint64
 		written, err = p.recorder.writeRecord(ctx, &record)
-		record.Revision = cmp.Or(record.Revision, written) // stages that it continues keep that of their change
-	} else if record.Revision, err = plan.Commit(ctx, a, c.Client, token, f, recordOp(p.prefix, &record, client.Condition{})); err == nil {
-		fmt.Fprintf(a.Stderr, "%s applied%s\n", term.CountOf(len(p.changes), "change"), cli.AtRevision(f.Revisions, record.Revision))
+	} else if written, err = plan.Commit(ctx, a, c.Client, token, f, recordOp(p.prefix, &record, client.Condition{})); err == nil {
+		fmt.Fprintf(a.Stderr, "%s applied%s\n", term.CountOf(len(p.changes), "change"), cli.AtRevision(f.Revisions, written))
 	}
 	if err != nil {
 		return err
 	}
+	record.Stored(written)
 	p.recorder.recorded = true
 	state, step := steering.Start(p.settings(), record, time.Now())
 	p.narrator.begin(alive.Context(), state, ready.status)
@@ -199,7 +199,7 @@ func (p *pipeline) finish(ctx context.Context, t turn) error {
 func (p *pipeline) undo(ctx context.Context, t turn) error {
 	p.narrator.announceFailure(t)
 	record := t.state.Record
-	record.Failure = fmt.Sprintf("%.*s", maxFailure, p.narrator.describeFailure(t).Error())
+	record.Undo(fmt.Sprintf("%.*s", maxFailure, p.narrator.describeFailure(t).Error()))
 	p.narrator.noteConsumers(ctx)
 	if err := p.recorder.writeBack(ctx, &record, p.backup); err != nil {
 		p.narrator.explainFailedUndo(err)

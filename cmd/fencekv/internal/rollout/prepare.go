@@ -18,6 +18,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
@@ -32,7 +33,7 @@ type preparation struct {
 
 	status *wire.RolloutStatus
 	way    way
-	record rollouts.Record
+	record records.Record
 	backup *backup
 }
 
@@ -102,7 +103,7 @@ func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 	if p.way == abortFirst && len(p.changes) == 0 { // the abort will do all
 		return nil
 	}
-	p.record.Keys = len(p.backup.before.Keys) + plan.Count(tree.Add) - plan.Count(tree.Delete)
+	p.record.PlanTree(len(p.backup.before.Keys)+plan.Count(tree.Add)-plan.Count(tree.Delete), p.previous(&s))
 	if err := p.refuseForNow(p.prepareTrials(ctx)); err != nil {
 		return err
 	}
@@ -110,16 +111,25 @@ func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 		return err
 	}
 	if len(p.changes) > 0 {
-		p.record.Previous = p.backup.before.Revision
 		return p.checkUndo(ctx, plan)
 	}
 	if s.State == wire.RolloutStuck { // this run continues it
-		p.record.Previous, p.record.Reason = s.Rollout.Previous, s.Rollout.Reason
-	}
-	if p.way == watchAgain && s.Revision != s.Rollout.Revision { // without stages, an abort would undo the later writes too
-		p.record.Previous = 0
+		p.record.InheritReason(s.Rollout.Reason)
 	}
 	return nil
+}
+
+// previous returns a revision with the keys before the change that the run watches, or 0.
+func (p *preparation) previous(s *wire.RolloutStatus) uint64 {
+	switch {
+	case len(p.changes) > 0:
+		return p.backup.before.Revision
+	case s.State != wire.RolloutStuck:
+		return 0
+	case p.way == watchAgain && s.Revision != s.Rollout.Revision: // without stages, an abort would undo the later writes too
+		return 0
+	}
+	return s.Rollout.Previous
 }
 
 // isRehearsal reports whether another preparation follows after an abort. That one prints the warnings.
@@ -195,7 +205,7 @@ func (p *preparation) checkSpace(ctx context.Context, plan *plans.Plan) error {
 		return nil
 	}
 	failed := p.record
-	failed.Failure = strings.Repeat("x", maxFailure)
+	failed.Undo(strings.Repeat("x", maxFailure))
 	ops := append(plan.Ops(p.changes), recordOp(p.prefix, &failed, client.Condition{}))
 	refusals, err := p.client.CheckUndo(ctx, p.prefix, ops, client.Fence(p.record.Token), client.Reason(p.record.Reason))
 	if err == nil && len(refusals) > 0 && plans.LacksSpace(&refusals[0]) {
@@ -276,7 +286,7 @@ func (p *preparation) prepareStages(ctx context.Context, s *wire.RolloutStatus) 
 		cli.Notef(p.app, "warning: without %s or --check, a stage ends as soon as its consumers are healthy, so a later crash can reach all%s\n",
 			cmp.Or(term.Mark(p.HasTarget(), "a bake"), "--bake"), p.adviseLine("To watch each stage", "bake: 1m"))
 	}
-	p.record.Stages = &rollouts.Stages{Stage: wire.Stage{Sizes: p.stages, Number: 1}, Deleted: deleted}
+	p.record.PlanStages(p.stages, deleted)
 	return nil
 }
 
@@ -286,12 +296,8 @@ func (p *preparation) continueStages(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if rollouts.IsUnderWay(dead.Phase) { // otherwise somebody has just ended it
-		p.record.Stages, p.record.Revision, p.record.Changes = dead.Stages, dead.Revision, dead.Changes
-		p.record.Passed = dead.Passed
-		if dead.Policy().HasSuccessors() { // they must stay admitted
-			p.record.SetPolicy(p.repeatingPolicy())
-		}
+	if dead.IsOpen() { // otherwise somebody has just ended it
+		p.record.Continue(dead, p.repeatingPolicy())
 	}
 	return nil
 }
@@ -301,15 +307,15 @@ func (p *preparation) stagesSize() int {
 	if p.record.Stages == nil {
 		return 0
 	}
-	return len((&rollouts.Record{Stages: p.record.Stages}).Encode())
+	return len((&records.Record{Stages: p.record.Stages}).Encode())
 }
 
 // repeatingPolicy returns the policy of a rollout that repeats trials. Only a target allows orderly stops.
-func (r *Flags) repeatingPolicy() rollouts.Policy {
+func (r *Flags) repeatingPolicy() records.Policy {
 	if r.HasTarget() {
-		return rollouts.SurvivorTrial
+		return records.SurvivorTrial
 	}
-	return rollouts.RepeatedTrial
+	return records.RepeatedTrial
 }
 
 // adviseTakeOver returns a line that names the flag, if that would get the run through.

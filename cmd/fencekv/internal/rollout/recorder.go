@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/history"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 	"github.com/fencekv/fencekv/internal/text/jsonerror"
 )
 
@@ -36,12 +36,12 @@ type recorder struct {
 	ended    *wire.Rollout // nil unless somebody else has aborted or accepted it
 }
 
-func recordOp(prefix string, record *rollouts.Record, c client.Condition) client.Op {
+func recordOp(prefix string, record *records.Record, c client.Condition) client.Op {
 	return client.PutOp(rollouts.RecordKey(prefix), record.Encode(), c).WithContentType(wire.TypeJSON)
 }
 
 // writeRecord stores only the record. That is outside the prefix, so a check makes it depend on the token.
-func (r *recorder) writeRecord(ctx context.Context, record *rollouts.Record) (uint64, error) {
+func (r *recorder) writeRecord(ctx context.Context, record *records.Record) (uint64, error) {
 	return r.write(ctx, record, []client.Op{client.CheckOp(r.prefix+"@rollout", client.Absent())})
 }
 
@@ -52,28 +52,28 @@ func (r *recorder) markUntested(ctx context.Context, s *wire.RolloutStatus) {
 	if err != nil || record.Token != r.token {
 		return
 	}
-	record.NoteUntested(s)
+	record.StopUntested(rollouts.UntestedCase(s))
 	_, _ = r.writeRecord(ctx, record) // it is only shown
 }
 
 // readRecord returns the stored record of a prefix.
-func readRecord(ctx context.Context, c *cli.Caller, prefix string) (*rollouts.Record, error) {
+func readRecord(ctx context.Context, c *cli.Caller, prefix string) (*records.Record, error) {
 	stored, err := c.Get(ctx, rollouts.RecordKey(prefix))
 	if err != nil {
 		return nil, err
 	}
-	var record rollouts.Record
+	var record records.Record
 	if err := jsonerror.Unmarshal(stored.Value, &record); err != nil {
 		return nil, fmt.Errorf("read %s: %w", stored.Key, err)
 	}
-	record.Revision = cmp.Or(record.Revision, stored.Revision)
+	record.Stored(stored.Revision)
 	return &record, nil
 }
 
 // writeBack writes the undo, unless any key of the tree has changed since the rollout began. The token
 // doesn't show that, because a hotfix of another key locks only that key. If the store can't check the
 // whole tree, for its size or the cluster's level, the conditions of ops have to do.
-func (r *recorder) writeBack(ctx context.Context, record *rollouts.Record, b *backup) error {
+func (r *recorder) writeBack(ctx context.Context, record *records.Record, b *backup) error {
 	ops := b.undoOps(record.Revision)
 	reason := client.Reason(history.RollbackReason(record.Previous, rollouts.UndoReason))
 	_, err := r.write(ctx, record, ops, reason, b.guard.Since(record.Revision))
@@ -88,7 +88,7 @@ func (r *recorder) writeBack(ctx context.Context, record *rollouts.Record, b *ba
 
 // write stores the record together with ops, and returns the revision. It continues after ctx has
 // ended, because only the store knows whether the token is still valid.
-func (r *recorder) write(ctx context.Context, record *rollouts.Record, ops []client.Op, options ...client.WriteOption) (uint64, error) {
+func (r *recorder) write(ctx context.Context, record *records.Record, ops []client.Op, options ...client.WriteOption) (uint64, error) {
 	ctx, options = context.WithoutCancel(ctx), append(options, client.Fence(r.token))
 	for {
 		unended, err := r.ifUnended(ctx)

@@ -1,0 +1,49 @@
+package records
+
+// Policy says what it means to a rollout if a process ends with the change, and reports no failure. Each policy
+// tolerates more than the one before it.
+type Policy int
+
+const (
+	// SingleTrial gives the change no second chance.
+	SingleTrial Policy = iota
+	// RepeatedTrial lets one successor try the change. It needs Level6.
+	RepeatedTrial
+	// SurvivorTrial also allows orderly stops, if one process of each service outlasts the bake.
+	// Nodes of 0.7.0 take it for RepeatedTrial, so both must admit the same consumers.
+	SurvivorTrial
+)
+
+// Policy returns the policy that the record stores.
+func (r *Record) Policy() Policy {
+	switch {
+	case !r.RepeatTrial:
+		return SingleTrial
+	case r.AllowsStops:
+		return SurvivorTrial
+	}
+	return RepeatedTrial
+}
+
+// SetPolicy stores a policy in the fields that all releases read.
+func (r *Record) SetPolicy(p Policy) {
+	r.RepeatTrial, r.AllowsStops = p.HasSuccessors(), p == SurvivorTrial
+}
+
+// HasSuccessors reports whether another process can take the place of one that has ended.
+func (p Policy) HasSuccessors() bool { return p != SingleTrial }
+
+// DropUnusedSuccessors removes successors that the policy doesn't allow. Nodes that know no policies ignore them too.
+func (r *Record) DropUnusedSuccessors() {
+	if !r.Policy().HasSuccessors() {
+		r.dropSuccessors()
+	}
+}
+
+// dropSuccessors copies the stages, which other records may share.
+func (r *Record) dropSuccessors() {
+	if r.Stages != nil && r.Stages.Successors != nil {
+		r.Stages = new(*r.Stages)
+		r.Stages.Successors = nil
+	}
+}

@@ -1,0 +1,99 @@
+// Package records has the record that the store keeps about the latest rollout of a prefix, and each way in which it
+// can change. Others read its fields, and change them only through its methods.
+//
+//	Begin → rolling ⇄ baking → done         by Finish, Accept or AcceptUnderLock
+//	                         → rolled-back  by Undo or Abort
+//
+// Nothing here depends on the rest of the store. Package rollouts derives what does, such as the phase stuck.
+package records
+
+import (
+	"cmp"
+	"encoding/json"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// Record is the stored form. Every release reads it, and drops the fields that it doesn't know when it writes.
+type Record struct {
+	Phase    string `json:"phase"`
+	Holder   string `json:"holder"`
+	Token    uint64 `json:"token"`
+	Revision uint64 `json:"revision,omitempty"` // of the change; 0 if that is the revision of the record
+	Previous uint64 `json:"previous"`
+	Changes  int64  `json:"changes"`
+	Keys     int    `json:"keys"` // under the prefix after the change
+	Reason   string `json:"reason,omitempty"`
+	Failure  string `json:"failure,omitempty"`
+	EndedBy  string `json:"endedBy,omitempty"` // who has aborted or accepted the rollout
+	Author   string `json:"author,omitempty"`  // the pipeline's principal, if EndedBy has written the record
+
+	Person wire.Person `json:"person,omitzero"` // who has run the pipeline, like Author
+
+	// Yields says that the pipeline stops when somebody else ends its rollout. That of 0.3.0 would undo it.
+	Yields bool `json:"yields,omitempty"`
+
+	// KnowsUnrelated says that the pipeline undoes nothing for a consumer that is wire.Consumer.Unrelated.
+	KnowsUnrelated bool `json:"knowsUnrelated,omitempty"`
+
+	// These two store the Policy. Use its methods instead.
+	RepeatTrial bool `json:"repeatTrial,omitempty"`
+	AllowsStops bool `json:"allowsStops,omitempty"`
+
+	// Passed has the services in which a process has outlasted a bake, by their ID, each with the
+	// wire.Survivors.Processes of that time. Nodes before 0.9.0 ignore it.
+	Passed map[string]int64 `json:"passed,omitempty"`
+
+	// Untested is the wire.Untested.Case for which the pipeline has stopped. The phase stays, because older nodes
+	// ignore a record with an unknown phase.
+	Untested string `json:"untested,omitempty"`
+
+	Stages *Stages `json:"stages,omitempty"` // nil if all consumers get the change at once
+}
+
+// Encode returns the value to store.
+func (r *Record) Encode() []byte {
+	value, _ := json.Marshal(r) // strings and numbers can't fail
+	return value
+}
+
+// IsOpen reports whether the record has no end. Its rollout is then running, stuck or superseded.
+func (r *Record) IsOpen() bool { return r.Phase == wire.PhaseRolling || r.Phase == wire.PhaseBaking }
+
+// IsValid is false if somebody uses the key for something else.
+func (r *Record) IsValid() bool {
+	return r.IsOpen() || r.Phase == wire.PhaseDone || r.Phase == wire.PhaseRolledBack
+}
+
+// Begin returns the first record of a run that has the lock with a token. changes is 0 if the run only watches.
+func Begin(holder string, token uint64, changes int, reason string) Record {
+	return Record{Phase: wire.PhaseRolling, Holder: holder, Token: token, Changes: int64(changes), Reason: reason, Yields: true, KnowsUnrelated: true}
+}
+
+// PlanTree notes how many keys the run leaves, and a revision with the keys before the change. That is 0 if an abort
+// must write nothing back.
+func (r *Record) PlanTree(keys int, previous uint64) { r.Keys, r.Previous = keys, previous }
+
+// InheritReason is for a run that only watches the change of a stuck rollout.
+func (r *Record) InheritReason(reason string) { r.Reason = reason }
+
+// Stored notes the revision of the record's value. That is also the revision of the change, unless it names one.
+func (r *Record) Stored(revision uint64) { r.Revision = cmp.Or(r.Revision, revision) }
+
+// BeginBake shows that the consumers of the open stage work.
+func (r *Record) BeginBake() { r.Phase = wire.PhaseBaking }
+
+// NotePassed notes that a process of a service has outlasted the bake, and reports whether that is news.
+func (r *Record) NotePassed(s wire.Survivors) bool {
+	if r.Passed[s.Service] == s.Processes {
+		return false
+	}
+	if r.Passed == nil {
+		r.Passed = map[string]int64{}
+	}
+	r.Passed[s.Service] = s.Processes
+	return true
+}
+
+// StopUntested notes that the pipeline stops without an undo. why is a wire.Untested.Case.
+func (r *Record) StopUntested(why string) { r.Untested = why }
