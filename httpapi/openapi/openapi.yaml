@@ -4004,6 +4004,11 @@ components:
         endedBy: {type: string, description: Who has aborted or accepted it.}
         recorded: {type: integer, format: int64, description: Revision at which the phase was recorded.}
         stage: {$ref: '#/components/schemas/Stage'}
+        unattended: {type: boolean, description: The leader continues it if its pipeline is gone.}
+        obstacle: {type: string, description: "Why the leader won't do that, although `apply` has asked for it."}
+        olderNodes: {type: boolean, description: Some member is too old to continue it as the leader.}
+        continuedBy: {type: string, description: The node that continues it now. The phase stays `stuck`.}
+        endedByNode: {type: boolean, description: "Such a node has finished or undone it, and `endedBy` names that."}
 
     Stage:
       type: object
@@ -4035,6 +4040,11 @@ components:
         noCanary: {type: integer, format: int64, description: Services of which the full stage has no consumer.}
         noCanaryFor: {type: string, description: The name of a consumer of one of them.}
         untested: {type: boolean, description: All that could try the change fail for other reasons.}
+        holdsOnlySick:
+          type: boolean
+          description: >-
+            The stages protect nobody. All canaries are healthy, and the change has cured each
+            service with held-back consumers. Those have all stayed sick for 20 seconds since.
         awaitCorrection:
           type: integer
           format: int64

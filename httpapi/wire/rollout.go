@@ -169,6 +169,17 @@ type Rollout struct {
 	Recorded uint64 `json:"recorded,omitempty"` // revision at which the phase was recorded
 
 	Stage *Stage `json:"stage,omitempty"` // nil if it has no stages
+
+	// Unattended says that the leader continues it if its pipeline is gone. If apply has asked for that, and the
+	// leader won't, Obstacle says why, as a clause for people.
+	Unattended bool   `json:"unattended,omitempty"`
+	Obstacle   string `json:"obstacle,omitempty"`
+
+	// OlderNodes says that it is Unattended, but that some member is too old to continue it as the leader.
+	OlderNodes bool `json:"olderNodes,omitempty"`
+
+	ContinuedBy string `json:"continuedBy,omitempty"` // the node that continues it now. The phase stays stuck
+	EndedByNode bool   `json:"endedByNode,omitempty"` // such a node has finished or undone it, and EndedBy names that
 }
 
 // LatestChange is the newest change of a tree, whoever has made it.

@@ -62,6 +62,10 @@ type StageProgress struct {
 	// healthy with the change, and no consumer is healthy without it.
 	AwaitCorrection int64 `json:"awaitCorrection,omitempty"`
 
+	// HoldsOnlySick says that the stages protect nobody. All canaries are healthy, and the change has cured each service
+	// with held-back consumers. Those have all stayed sick for 20 seconds since a canary of theirs passed its check.
+	HoldsOnlySick bool `json:"holdsOnlySick,omitempty"`
+
 	Untried *UntriedKeys `json:"untried,omitempty"` // nil if there are none, or consumers are still held back
 	Trials  *Trials      `json:"trials,omitempty"`  // nil below cluster level 6
 
