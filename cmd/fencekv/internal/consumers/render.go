@@ -152,14 +152,14 @@ func (c *renderConfig) warnOfFlaws(a *cli.App) {
 	if !check.IsURL() {
 		flaw = a.Host.CheckScript(c.check)
 	}
-	switch {
-	case flaw != nil:
+	if flaw != nil {
 		cli.Notef(a, "fencekv: warning: --check can never succeed, so no file will change: %v\n", flaw)
-	case !usesArgument.MatchString(c.check):
-		cli.Notef(a, "fencekv: warning: --check doesn't use $1, so it never sees the new file\n")
-	default:
-		check.WarnIfItCannotFail(a, "--check")
+		return
 	}
+	if !usesArgument.MatchString(c.check) {
+		cli.Notef(a, "fencekv: warning: --check doesn't use $1, so it never sees the new file\n")
+	}
+	check.WarnIfItCannotFail(a, "--check")
 }
 
 // readTemplates sets c.files. After an error they stay as they were.

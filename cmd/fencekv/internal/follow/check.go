@@ -70,12 +70,26 @@ func (c Check) parseURL() (*url.URL, bool) {
 // cannotFail matches the scripts whose last command always succeeds.
 var cannotFail = regexp.MustCompile(`^[^;\n#]*([^&\\]&|\|\|\s*(true|:))$`)
 
+var (
+	// splitAddress matches a URL without its scheme that has an &, such as localhost:8080/healthz?a=1&b=2. sh runs
+	// the part before that in the background, so only the rest decides.
+	splitAddress = regexp.MustCompile(`^([\w.${}-]*|\[[\w:]+\]):(\d|\$)\S*&\S*$`)
+	// harmlessEnd matches a rest that succeeds, because it is empty or sets a variable.
+	harmlessEnd = regexp.MustCompile(`[^&]&([A-Za-z_]\w*=[^&]*)?$`)
+)
+
 // WarnIfItCannotFail prints a warning if a script for flag passes whatever its command finds.
 func (c Check) WarnIfItCannotFail(a *cli.App, flag string) {
 	if c.IsURL() {
 		return
 	}
-	if cannotFail.MatchString(c.trimmed()) {
+	const why = "it is an address without http://, which sh runs as commands and splits at &"
+	switch script := c.trimmed(); {
+	case splitAddress.MatchString(script) && harmlessEnd.MatchString(script):
+		cli.Notef(a, "fencekv: warning: %s always passes, because %s\n", flag, why)
+	case splitAddress.MatchString(script):
+		cli.Notef(a, "fencekv: warning: %s always passes or always fails, because %s\n", flag, why)
+	case cannotFail.MatchString(script):
 		cli.Notef(a, "fencekv: warning: %s passes even if its command fails, because it ends with & or || true\n", flag)
 	}
 }
