@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 
 	"github.com/fencekv/fencekv/internal/sys/platform"
 )
@@ -27,6 +28,9 @@ type File struct{ temporary, path string }
 // NewFile writes the output of write to disk, beside the file at path. Call Replace or Discard on the
 // result. To replace several files, call NewFile for all of them first: a full disk then changes none.
 func NewFile(path string, mode os.FileMode, write func(*os.File) error) (*File, error) {
+	if err := CheckReplaceable(path); err != nil {
+		return nil, err
+	}
 	file, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {
 		if e, ok := errors.AsType[*os.PathError](err); ok {
@@ -42,6 +46,31 @@ func NewFile(path string, mode os.FileMode, write func(*os.File) error) (*File, 
 		return nil, errors.Join(err, os.Remove(file.Name()))
 	}
 	return &File{file.Name(), path}, nil
+}
+
+// CheckReplaceable returns an error if path leads to anything but a regular file. A file in the place of a pipe or
+// a device would break every program that uses it. NewFile makes this check itself.
+func CheckReplaceable(path string) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil // it is new, or the write will say what is wrong
+	}
+	if !info.Mode().IsRegular() || isLinkToStream(path, info) {
+		return fmt.Errorf("%s is not a regular file", path)
+	}
+	return nil
+}
+
+// isLinkToStream reports whether path is a link such as /dev/stdout. After a redirection, that leads to a regular
+// file.
+func isLinkToStream(path string, target os.FileInfo) bool {
+	if _, err := os.Readlink(path); err != nil {
+		return false
+	}
+	return slices.ContainsFunc([]*os.File{os.Stdin, os.Stdout, os.Stderr}, func(stream *os.File) bool {
+		info, err := stream.Stat()
+		return err == nil && os.SameFile(info, target)
+	})
 }
 
 // setMode gives the new file for path its mode. It skips a chmod that changes nothing, because SMB shares and other

@@ -88,6 +88,9 @@ addresses of the nodes. FILE is fencekv-debug-TIME.tar.gz by default.`,
 		if len(args) == 1 {
 			file = args[0]
 		}
+		if err := durable.CheckReplaceable(file); err != nil { // before the work of collecting
+			return fmt.Errorf("%w\nName a file for the bundle, or leave the argument out", err)
+		}
 		nodes, err := askMembers(a, cmd, *data)
 		if err != nil {
 			return err

@@ -67,7 +67,7 @@ func (r *renderer) compare(ctx context.Context, t *client.Tree) (changes []fileC
 			printed = append(printed, content)
 			continue
 		}
-		before, err := os.ReadFile(f.out)
+		before, err := readOutput(f.out)
 		missing := errors.Is(err, os.ErrNotExist)
 		switch {
 		case err == nil && bytes.Equal(before, content):
@@ -90,6 +90,15 @@ func (r *renderer) compare(ctx context.Context, t *client.Tree) (changes []fileC
 		changes = append(changes, fileChange{out: toStdout, content: text})
 	}
 	return changes, nil
+}
+
+// readOutput returns what the file of a template contains. A device or pipe counts as empty, because reading it may
+// never end. It can't be replaced either.
+func readOutput(path string) ([]byte, error) {
+	if info, err := os.Stat(path); err == nil && info.Mode()&(os.ModeDevice|os.ModeNamedPipe) != 0 {
+		return nil, nil
+	}
+	return os.ReadFile(path)
 }
 
 // check runs --check on the new content of out.

@@ -73,11 +73,11 @@ func (s *swap) prepare(followed bool) (err error) {
 	if s.Path, err = fileBehind(s.Path); err != nil {
 		return err
 	}
-	info, err := os.Stat(s.Path)
+	if err := durable.CheckReplaceable(s.Path); err != nil {
+		return err
+	}
+	_, err = os.Stat(s.Path)
 	if s.existed = err == nil; s.existed {
-		if !info.Mode().IsRegular() {
-			return fmt.Errorf("%s is not a regular file", s.Path)
-		}
 		if s.old, err = os.ReadFile(s.Path); err != nil {
 			return err
 		}

@@ -31,12 +31,12 @@ func New(path string, mode os.FileMode, secret bool, content io.Reader) (*durabl
 	if err != nil {
 		return nil, err
 	}
+	if err := durable.CheckReplaceable(path); err != nil {
+		return nil, err
+	}
 	owner, group := -1, -1 // those of this process
 	keepsMode := false
 	if info, err := os.Lstat(path); err == nil {
-		if !info.Mode().IsRegular() {
-			return nil, fmt.Errorf("%s is not a regular file", path)
-		}
 		if old := info.Mode().Perm(); !secret || !IsPublic(old) {
 			mode, keepsMode = old, true
 		}
