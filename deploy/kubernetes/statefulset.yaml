@@ -15,6 +15,7 @@ spec:
   podManagementPolicy: Parallel # no node becomes ready alone
   updateStrategy:
     type: RollingUpdate
+    rollingUpdate: {} # without it, a deleted pod can return with the old values. Remove it for OnDelete
   selector:
     matchLabels:
       app.kubernetes.io/name: fencekv

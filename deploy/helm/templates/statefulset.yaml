@@ -18,6 +18,10 @@ spec:
   podManagementPolicy: Parallel # no node becomes ready alone
   updateStrategy:
     type: {{ $strategy }}
+    {{- if eq $strategy "RollingUpdate" }}
+    {{- /* It is empty so that a partition which an operator has set stays, and causes no conflict. */}}
+    rollingUpdate: {} # without it, a deleted pod can return with the old values. Remove it for OnDelete
+    {{- end }}
   selector:
     matchLabels:
       {{ include "fencekv.label" . }}

@@ -133,8 +133,8 @@ podAnnotations: {team: "1"}`,
 	}
 }
 
-// withoutAdditions removes the warnings, and what keeps the majority in an upgrade. Kubernetes lets all
-// of these fields change.
+// withoutAdditions removes the warnings, and what keeps the majority or repairs a pod in an upgrade.
+// Kubernetes lets all of these fields change.
 func withoutAdditions(t *testing.T, objects map[string]any) map[string]any {
 	const grace = "terminationGracePeriodSeconds"
 	for _, object := range objects {
@@ -149,6 +149,7 @@ func withoutAdditions(t *testing.T, objects map[string]any) map[string]any {
 		if !ok {
 			continue
 		}
+		delete(field(object, "spec updateStrategy").(map[string]any), "rollingUpdate")
 		checkFields(t, pod, map[string]string{grace: "355"})
 		node := pod["containers"].([]any)[0].(map[string]any)
 		pod[grace] = field(node, "livenessProbe "+grace)

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	apps "k8s.io/api/apps/v1"
 	core "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/yaml"
@@ -150,7 +151,7 @@ podAnnotations: {team: "1"}`)
 		"affinity":     {true, pod.Spec.Affinity == nil},
 		"time to stop": {[]int64{30, 175}, []int64{stopDelay(node), *pod.Spec.TerminationGracePeriodSeconds}},
 		"time to hang": {int64(75), *node.LivenessProbe.TerminationGracePeriodSeconds},
-		"strategy":     {"OnDelete", string(m.set.Spec.UpdateStrategy.Type)},
+		"strategy":     {apps.StatefulSetUpdateStrategy{Type: "OnDelete"}, m.set.Spec.UpdateStrategy},
 		"priority":     {"1000", pod.Spec.PriorityClassName},
 		"machines":     {map[string]string{"disk": "ssd"}, pod.Spec.NodeSelector},
 		"tolerations":  {[]core.Toleration{{Key: "store", Operator: "Exists"}}, pod.Spec.Tolerations},

@@ -45,6 +45,15 @@ func TestKubernetesKeepsMajority(t *testing.T) {
 		s.awaitReadyPods(2)
 	}, func() { s.follow("Install") })
 
+	// This time today's chart is installed, whose strategy has a field that OnDelete forbids.
+	s.writeDuring("another repair", func() {
+		s.takeDown("fencekv-0")
+		s.setValues(laterSetting)
+		s.follow("If one pod is down")
+		s.kubelet.hold("")
+		s.awaitReadyPods(3)
+	}, func() { s.expectRestarts(2, s.upgrade) })
+
 	s.writeDuring("a restart without Helm", func() {
 		s.takeDown("fencekv-0")
 		s.upgrade() // it changes no pod, like the upgrade of a parent chart
