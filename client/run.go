@@ -1,7 +1,6 @@
 package client
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -203,7 +202,7 @@ func (z *zoneCheck) check(value []byte, due *jobs.Run) error {
 // skipWithoutLock returns a SkippedError if the record already shows that the run won't start. So a late
 // host doesn't wait behind a newer run. All other verdicts need the lock, which has the cluster's time.
 func (c *Client) skipWithoutLock(ctx context.Context, resource string, due jobs.Run, o RunOptions, zone *zoneCheck) error {
-	value, _, err := c.readRecord(ctx, resource)
+	value, _, err := jobs.Read(ctx, recordStore{client: c}, resource)
 	if _, down := errors.AsType[*UnavailableError](err); down && o.Lock.Wait > 0 && ctx.Err() == nil {
 		return nil // the cluster may return during the wait
 	}
@@ -224,31 +223,9 @@ func isSkipped(err error) bool {
 	return skipped
 }
 
-// readRecord returns the value of a job's record and its revision, or nil and 0.
-func (c *Client) readRecord(ctx context.Context, resource string) (value []byte, revision uint64, err error) {
-	key := jobs.RecordKey(resource)
-	e, err := c.Get(ctx, key)
-	switch {
-	case CodeOf(err) == wire.CodeKeyNotFound:
-		return nil, 0, nil
-	case err != nil:
-		return nil, 0, err
-	case e.ContentType != jobs.ContentType:
-		return nil, 0, fmt.Errorf("the key %q is needed for the record of the job, but has other data\nDelete it, or use another lock, such as a prefix that ends in a slash", key)
-	}
-	return append([]byte{}, e.Value...), e.Revision, nil
-}
-
 // checkDue returns the record, unless it is damaged or value is nil. The error says why the run can't start.
 func checkDue(value []byte, due jobs.Run, now time.Time) (*jobs.Record, error) {
-	if value == nil {
-		return nil, nil
-	}
-	record, err := jobs.Parse(value)
-	verdict := jobs.Start
-	if err == nil {
-		verdict, err = jobs.Decide(record, &due, now)
-	}
+	record, verdict, err := jobs.DecideOn(value, &due, now)
 	switch {
 	case err != nil:
 		return record, fmt.Errorf("%w\nTo replace the record, force one run, as with fencekv lock --force-run", err)
@@ -267,7 +244,7 @@ func (r *Run) start(due jobs.Run, force bool, zone *zoneCheck) (err error) {
 	if err := jobs.CheckClock(&due, due.StartedAt); err != nil {
 		return fmt.Errorf("%w\nCorrect the time of the run, or the clock of this machine. fencekv doctor checks the clocks of the nodes", err)
 	}
-	err = r.update(r.ctx, func(value []byte) (*jobs.Record, error) {
+	err = jobs.Update(r.ctx, r.store(), r.Resource(), func(value []byte) (*jobs.Record, error) {
 		if err := zone.check(value, &due); err != nil {
 			return nil, err
 		}
@@ -315,52 +292,47 @@ func (r *Run) clusterTime() time.Time {
 }
 
 func (r *Run) end(ctx context.Context, ended *jobs.Record) error {
-	return r.update(ctx, func(value []byte) (*jobs.Record, error) {
-		switch now, err := jobs.Parse(value); {
-		case err == nil && now.LastSuccess != nil && now.LastSuccess.Token == r.Token():
-			return nil, nil // an earlier Done was applied
-		case err != nil || now.Newest.Token <= r.Token(): // the job itself may have deleted the record
-			return ended, nil
-		}
-		return nil, r.lostError(errors.New("another holder has started a run"))
-	})
+	err := jobs.End(ctx, r.store(), r.Resource(), ended)
+	if errors.Is(err, jobs.ErrSuperseded) {
+		return r.lostError(err)
+	}
+	return err
 }
 
-// recordTries limits the tries of an update. Each can take as long as two calls.
-const recordTries = 3
+func (r *Run) store() recordStore { return recordStore{r.client, r.Token()} }
 
-// update writes the record that change returns for the stored value, unless that is nil.
-//
-// Each try reads first, which settles an earlier one with an unknown outcome. The write has a condition,
-// because with FenceWrite the previous holder can still change the record.
-func (r *Run) update(ctx context.Context, change func(value []byte) (*jobs.Record, error)) (err error) {
-	var sent []byte
-	var doubt error
-	try := func() error {
-		value, revision, err := r.client.readRecord(ctx, r.Resource())
-		if err != nil || sent != nil && bytes.Equal(value, sent) {
-			return err
-		}
-		next, err := change(value)
-		if next == nil {
-			return err
-		}
-		sent = next.Encode()
-		_, err = r.client.Put(ctx, jobs.RecordKey(r.Resource()), sent, r.Fence(), If(AtRevision(revision)), ContentType(jobs.ContentType))
-		return err
+// recordStore is a jobs.Store. Only Put needs the token.
+type recordStore struct {
+	client *Client
+	token  uint64
+}
+
+func (s recordStore) Get(ctx context.Context, key string) (jobs.Entry, error) {
+	e, err := s.client.Get(ctx, key)
+	switch {
+	case CodeOf(err) == wire.CodeKeyNotFound:
+		return jobs.Entry{}, nil
+	case err != nil:
+		return jobs.Entry{}, err
 	}
-	for range recordTries {
-		err = try()
-		_, unknown := errors.AsType[*UnknownError](err)
-		_, down := errors.AsType[*UnavailableError](err)
-		switch {
-		case err == nil || isSkipped(err):
-			return err
-		case unknown:
-			doubt = err
-		case !down && CodeOf(err) != wire.CodeRevisionMismatch:
-			return cmp.Or(doubt, err)
-		}
+	return jobs.Entry{Value: e.Value, ContentType: e.ContentType, Revision: e.Revision}, nil
+}
+
+func (s recordStore) Put(ctx context.Context, key string, value []byte, revision uint64) error {
+	_, err := s.client.Put(ctx, key, value, Fence(s.token), If(AtRevision(revision)), ContentType(jobs.ContentType))
+	return err
+}
+
+func (recordStore) Classify(err error) jobs.Setback {
+	_, unknown := errors.AsType[*UnknownError](err)
+	_, down := errors.AsType[*UnavailableError](err)
+	switch {
+	case isSkipped(err):
+		return jobs.Skipped
+	case unknown:
+		return jobs.Unknown
+	case down || CodeOf(err) == wire.CodeRevisionMismatch:
+		return jobs.Transient
 	}
-	return cmp.Or(doubt, err)
+	return jobs.Refused
 }

@@ -7,6 +7,8 @@
 # - Keep each rollout in a separate step that begins with exec. Cancel signals only the step's shell,
 #   and apply must get that signal to undo its change.
 # - Keep --take-over. Without it, a rollout that is stuck after an outage refuses the next merge.
+# - --run stops the rerun of an old commit, unless that is from before you added the flag. A new or
+#   renamed workflow counts from 1, so add --force-run for its first run.
 # - trailers.sh lets a commit message ask for --replace-hotfix or --accept-file. It needs the history.
 # - Keep queue: max. Without it, a push cancels the run that waits, and that run's trailers are lost.
 #   Up to 100 runs then wait, so approve or reject each release.
@@ -19,6 +21,7 @@ concurrency:
   queue: max
 env:
   MESSAGE: ${{ github.event.head_commit.message }}
+  RUN_NUMBER: ${{ github.run_number }}
   BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
 jobs:
   review:
@@ -40,7 +43,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with: {fetch-depth: 0}
-      - run: exec ./trailers.sh fencekv apply staging.target.yaml --yes --take-over --reason "$MESSAGE"
+      - run: exec ./trailers.sh fencekv apply staging.target.yaml --yes --take-over --run "$RUN_NUMBER" --reason "$MESSAGE"
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_STAGE }}
       - run: ./trailers.sh fencekv diff prod.target.yaml --take-over --out prod.plan
@@ -55,6 +58,6 @@ jobs:
     steps:
       - uses: actions/download-artifact@v4
         with: {name: plan}
-      - run: exec fencekv apply prod.plan --take-over --reason "$MESSAGE"
+      - run: exec fencekv apply prod.plan --take-over --run "$RUN_NUMBER" --reason "$MESSAGE"
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_RELEASE }}

@@ -6,6 +6,8 @@
 #   ./pipeline.sh stage REASON     rolls out to staging, and then saves prod.plan
 #   ./pipeline.sh release REASON   rolls out prod.plan
 #
+# Set RUN_NUMBER to the number of the run, so that the rerun of an old commit changes nothing.
+#
 # In a step of CI, write "exec ./pipeline.sh ...". Cancel signals only the step's shell, and apply must
 # get that signal to undo its change.
 set -eu
@@ -37,11 +39,13 @@ case ${1:-} in
     ;;
   stage)
     rm -f prod.plan # if staging fails, there must be nothing to release
-    from_files apply staging --yes --rollout --take-over --repeat-trial --bake "$bake" --reason "${2:?give a reason}"
+    from_files apply staging --yes --rollout --take-over --repeat-trial --bake "$bake" \
+      ${RUN_NUMBER:+--run "$RUN_NUMBER"} --reason "${2:?give a reason}"
     from_files diff prod --out prod.plan
     ;;
   release)
-    exec fencekv apply prod.plan --rollout --take-over --repeat-trial --stages each,25% --bake "$bake" --reason "${2:?give a reason}"
+    exec fencekv apply prod.plan --rollout --take-over --repeat-trial --stages each,25% --bake "$bake" \
+      ${RUN_NUMBER:+--run "$RUN_NUMBER"} --reason "${2:?give a reason}"
     ;;
   *)
     echo "usage: $0 review | stage REASON | release REASON" >&2

@@ -168,7 +168,7 @@ func groupsRule() rule {
 // commandImports keeps the packages of the command line in layers. Those with commands import only
 // the shared ones, and never each other.
 func commandImports() rule {
-	return layersRule("imports of commands", "cmd/fencekv/internal/", []string{"migrate", "term", "safefile", "proc", "cli", "masking", "sops", "help", "trees", "treefile", "treetypes", "treecheck", "plans", "follow", "templates", "rollout", "flagfile", "targets"})
+	return layersRule("imports of commands", "cmd/fencekv/internal/", []string{"migrate", "term", "safefile", "proc", "cli", "masking", "sops", "help", "trees", "treefile", "treetypes", "treecheck", "runs", "plans", "follow", "templates", "rollout", "flagfile", "targets"})
 }
 
 // handlerImports does the same for httpapi, so that a handler for keys can't reach one for members.

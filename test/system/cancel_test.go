@@ -109,6 +109,7 @@ func newRunner(t *testing.T) *ciRunner {
 		"PATH=" + bin + ":" + os.Getenv("PATH"),
 		"XDG_CONFIG_HOME=" + bin,
 		"MESSAGE=bad",
+		"RUN_NUMBER=42",
 	})}
 	r.run("fencekv policy set cfg/ --retention 90d")
 	return r

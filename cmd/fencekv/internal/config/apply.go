@@ -14,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/rollout"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 func ApplyCommand(a *cli.App) *cobra.Command {
@@ -48,6 +49,10 @@ Otherwise it takes the lock of the prefix, or uses the token you give. With
 
 ` + rollout.Help + `
 
+With --run, apply records the number in the key PREFIX/@job, under the lock and
+even if there are no changes. A lower number changes nothing, and exits with
+121. An equal one applies again. See docs/develop/lock.md.
+
 FILE can also be the output of consul kv export, or of etcdctl get --prefix -w
 json. Its keys must be under PREFIX/ unless you give --from, and Consul's flags
 are left out. --in-parts reads an export of any size.
@@ -69,6 +74,7 @@ for large changes, copies and excluded keys.`,
 	f.DefineExceptions(cmd)
 	r.Define(cmd)
 	r.DefineCheck(cmd)
+	f.Run.Define(cmd)
 	cmd.Flags().BoolVar(&f.Dry, "dry-run", false, "only show what would change, and whether the store would accept it")
 	cmd.Flags().StringVar(&f.Reason, "reason", "", "`text` kept in the history")
 	cmd.Flags().DurationVar(&f.Wait, "wait", 2*time.Second, "how long to wait for the lock of the prefix, unless you give a token")
@@ -86,7 +92,11 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 		return err
 	}
 	c, err := a.Caller()
-	if err := cmp.Or(err, a.CheckLock(in.prefix()), r.CompleteTakeOver(a, f)); err != nil {
+	if err := cmp.Or(err, a.CheckLock(in.prefix()), r.CompleteTakeOver(a, f), f.Run.Complete(a)); err != nil {
+		return err
+	}
+	// This comes before the review, because the advice of its refusals is wrong for an old run.
+	if err := f.Run.Check(cmd.Context(), a, c, in.prefix()); err != nil {
 		return err
 	}
 	// Read the file and compare before taking the lock. The lock makes others wait, and from then
@@ -96,7 +106,9 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 		return err
 	}
 	prefix := p.Have.Prefix
-	if p.Refused != nil || f.Dry || len(p.Changes) == 0 {
+	// A run with a number needs the lock even without changes, because an older run may be about to make some.
+	needsLock := len(p.Changes) > 0 || f.Run.IsGiven()
+	if p.Refused != nil || f.Dry || !needsLock {
 		if err := cmp.Or(p.Show(cmd.Context(), a, f), p.Refused); err != nil {
 			return err
 		}
@@ -123,7 +135,7 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 		}
 	}
 	p.NoteOthers(cmd.Context(), a, f)
-	if f.HasNotes(a) {
+	if f.HasNotes(a) && len(p.Changes) > 0 {
 		r.WarnOfSickness(cmd.Context(), a, c, prefix, asks)
 	}
 	if asks {
@@ -134,34 +146,69 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 	counted, hide := trees.ShowKeysRead(cmd.Context(), a, "applying the changes to "+prefix)
 	defer hide()
 	return cli.AsRefusal(rollout.WithToken(counted, a, c, prefix, f, func(ctx context.Context, token uint64) error {
-		// The previous holder of the lock may have changed keys, so plan again. But a plan that the
-		// user has agreed to stays as it is. It fails if one of its keys has changed.
-		reviewed := p
-		if asks {
-			err = p.RefreshLeased(ctx, a)
-		} else {
-			p, err = p.Refresh(ctx, f)
-		}
-		if err != nil {
-			return err
-		}
-		if err := p.CheckHotfixesAgain(ctx, a, f, reviewed); err != nil {
-			return err
-		}
-		if !asks {
-			if err := cmp.Or(p.Show(cmd.Context(), a, f), p.Refused, plans.CheckPlanSize(p, f), in.checkUnasked(a, p)); err != nil || len(p.Changes) == 0 && !r.On {
+		hadChanges := len(p.Changes) > 0
+		var status *wire.RolloutStatus
+		if !hadChanges { // before the record is written, because a program that follows raw keys then tries them again
+			if status, err = r.ReadToVerify(ctx, c, prefix); err != nil {
 				return err
 			}
-			p.NoteHotfixesSince(ctx, a, f, reviewed)
 		}
-		if p.Refused != nil {
-			return p.Refused
+		if err := f.Run.Start(ctx, a, c, prefix); err != nil {
+			return err
+		}
+		// The previous holder of the lock may have changed keys, so plan again. But a plan that the
+		// user has agreed to stays as it is.
+		if asks {
+			err = checkAgreed(ctx, a, p, f)
+		} else {
+			p, err = in.planAgain(cmd.Context(), ctx, a, c, p, f)
+		}
+		switch {
+		case err != nil:
+			return err
+		case len(p.Changes) == 0 && !hadChanges:
+			return r.VerifyLocked(ctx, a, c, p, token, f, status)
+		case len(p.Changes) == 0 && !r.On:
+			return nil
 		}
 		if r.On {
 			return r.Run(ctx, a, c, p, token, f)
 		}
 		return writePlan(ctx, a, c, p, token, f)
 	}))
+}
+
+// checkAgreed is for a plan that the user has agreed to. It fails later if one of its keys has changed. With --run,
+// no other key may have changed either, or a change of an older run would stay.
+func checkAgreed(ctx context.Context, a *cli.App, p *plans.Plan, f *plans.Flags) error {
+	if f.Run.IsGiven() {
+		if err := p.CheckCurrent(ctx); err != nil {
+			return err
+		}
+	}
+	if err := p.RefreshLeased(ctx, a); err != nil {
+		return err
+	}
+	if err := p.CheckHotfixesAgain(ctx, a, f, p); err != nil {
+		return err
+	}
+	return p.Refused
+}
+
+// planAgain shows and returns the plan for the keys that the store has under the lock. ctx ends with the lock, and
+// command only at Ctrl-C.
+func (in *input) planAgain(command, ctx context.Context, a *cli.App, c *cli.Caller, reviewed *plans.Plan, f *plans.Flags) (*plans.Plan, error) {
+	p, err := reviewed.RefreshChecked(ctx, a, c, f)
+	if err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(p.Show(command, a, f), p.Refused, plans.CheckPlanSize(p, f), in.checkUnasked(a, p, f)); err != nil {
+		return nil, err
+	}
+	if len(p.Changes) > 0 {
+		p.NoteHotfixesSince(ctx, a, f, reviewed)
+	}
+	return p, nil
 }
 
 // writePlan writes the changes with a token of the prefix, and says that it did.

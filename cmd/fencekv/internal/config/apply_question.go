@@ -38,7 +38,7 @@ func emptyPrefix(p *plans.Plan) error {
 // question returns what apply must ask before it writes, or "".
 func (in *input) question(a *cli.App, p *plans.Plan, f *plans.Flags) string {
 	deletes := p.Count(tree.Delete)
-	asks := f.Prune
+	asks := f.Prune && len(p.Changes) > 0
 	if in.target != nil {
 		asks = deletes > 0 || in.owesProductionQuestion(a)
 	}
@@ -61,9 +61,10 @@ func (in *input) owesProductionQuestion(a *cli.App) bool {
 	return in.target != nil && a.Flags.IsProduction()
 }
 
-// checkUnasked refuses the deletes of a target that nobody was asked about. Their keys were written after the review.
-func (in *input) checkUnasked(a *cli.App, p *plans.Plan) error {
-	if in.target == nil || a.Flags.Yes || p.Count(tree.Delete) == 0 {
+// checkUnasked refuses the deletes that nobody was asked about. Their keys were written after the review.
+func (in *input) checkUnasked(a *cli.App, p *plans.Plan, f *plans.Flags) error {
+	asksForDeletes := in.target != nil || f.Prune
+	if !asksForDeletes || a.Flags.Yes || p.Count(tree.Delete) == 0 {
 		return nil
 	}
 	return &trees.OutdatedError{

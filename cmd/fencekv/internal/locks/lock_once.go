@@ -15,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/runs"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/jobs"
@@ -34,10 +35,8 @@ func (f *onceFlags) define(cmd *cobra.Command) {
 		return err
 	})
 	flags.Func("run", "skip the command if the run with this `number` has succeeded, or a higher one has started", func(text string) (err error) {
-		if f.Number, err = strconv.ParseUint(text, 10, 64); err != nil || f.Number < 1 || f.Number > wire.MaxNumber {
-			return errors.New("must be a number from 1, with up to 15 digits")
-		}
-		return nil
+		f.Number, err = runs.ParseNumber(text)
+		return err
 	})
 	flags.Func("overdue-after", "`time` without a success after which the job is reported as overdue (default: 1.5 periods; with --run, never)", func(text string) (err error) {
 		if f.OverdueAfter, err = cli.ParseDays(text); err != nil || f.OverdueAfter == 0 {
@@ -117,7 +116,7 @@ func (h *hold) startRun(ctx context.Context, c *cli.Caller, due time.Time) (err 
 func (h *hold) skip(skipped *client.SkippedError) error {
 	text := fmt.Sprintf("lock %s: skipped: %v", h.cfg.name, skipped)
 	if skipped.Older && h.cfg.once.Number != 0 {
-		return cli.ExitWith(h.app, proc.ExitOlderRun, fmt.Errorf("%s\nIf that number is wrong, add --force-run once.", text))
+		return runs.ExitOlder(h.app, text)
 	}
 	tooLate := skipped.Older && !h.cfg.once.At.IsZero() // silence would look like a successful repeat
 	if !h.cfg.quiet || tooLate {

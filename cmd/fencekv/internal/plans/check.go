@@ -16,6 +16,7 @@ import (
 // lock. It says where in the files the reasons are.
 func checkPlan(ctx context.Context, c *cli.Caller, path string, p *Plan, f *Flags) error {
 	t, changes := p.Have, p.Changes
+	p.path = path
 	if len(changes) == 0 {
 		return nil
 	}
@@ -27,7 +28,6 @@ func checkPlan(ctx context.Context, c *cli.Caller, path string, p *Plan, f *Flag
 	}
 	checked, done := c.Progress.ShowCount("checking the changes", len(changes))
 	defer done()
-	p.path = path
 	r := &review{plan: p, client: c.Client, options: []client.WriteOption{client.Reason(f.Reason)}, checked: checked.Store}
 	if err := r.run(ctx, f.Holder); err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/runs"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treecheck"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
@@ -34,6 +35,8 @@ type Flags struct {
 	Dry    bool
 	Reason string
 	Wait   time.Duration
+
+	Run runs.Run // only apply has it
 }
 
 func (f *Flags) Define(cmd *cobra.Command) {
@@ -82,6 +85,22 @@ func (p *Plan) Refresh(ctx context.Context, f *Flags) (next *Plan, err error) {
 	next.path, next.whole = p.path, p.whole
 	next.reviewed = p.reviewed && maps.Equal(p.Have.Revisions, next.Have.Revisions)
 	return next, nil
+}
+
+// RefreshChecked is Refresh for apply, under its lock. It repeats those checks of the review that the lock doesn't
+// make. The review of a plan without changes had nothing to check, so then it makes all of them.
+func (p *Plan) RefreshChecked(ctx context.Context, a *cli.App, c *cli.Caller, f *Flags) (*Plan, error) {
+	next, err := p.Refresh(ctx, f)
+	if err != nil {
+		return nil, err
+	}
+	if len(p.Changes) == 0 && len(next.Changes) > 0 {
+		next.Refused = checkPlan(ctx, c, p.path, next, f)
+		if p.targetVersion(f) >= protectingVersion {
+			p.hotfixes = &hotfixReport{revision: p.Have.Revision}
+		}
+	}
+	return next, next.CheckHotfixesAgain(ctx, a, f, p)
 }
 
 // New compares w with the keys under prefix.

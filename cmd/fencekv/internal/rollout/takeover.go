@@ -44,10 +44,19 @@ type abortDue struct {
 func (*abortDue) Error() string { return "the rollout must be aborted" }
 
 // WithToken is cli.App.WithToken for work that calls Run. It finishes what a take-over can't do under the lock.
+// If the work starts a run of --run, WithToken records its end.
 func WithToken(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, f *plans.Flags, work func(context.Context, uint64) error) error {
-	err := a.WithToken(ctx, c, prefix, f.Wait, f.Reason, work)
-	if due, ok := errors.AsType[*abortDue](err); ok {
-		return due.follow(ctx)
+	var due *abortDue
+	err := a.WithToken(ctx, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error {
+		err := work(ctx, token)
+		if !errors.As(err, &due) {
+			f.Run.End(ctx, a, c, prefix, err)
+		}
+		return err
+	})
+	if due != nil {
+		err = due.follow(ctx)
+		f.Run.EndUnlocked(ctx, a, c, prefix, err)
 	}
 	return err
 }
@@ -117,8 +126,9 @@ func (s *setup) hasFailedForGood(ctx context.Context) (bool, error) {
 func (s *setup) takeOver(ctx context.Context, before *wire.RolloutStatus, plan *plans.Plan, f *plans.Flags) error {
 	stuck := before.Rollout
 	abortID := plan.AbortID(stuck.Token)
-	s.app.Host.OutliveReaders() // the change must follow the abort
-	if err := s.abort(ctx, stuck.Token, takenOverReason, abortID); err != nil {
+	s.app.Host.OutliveReaders()                                         // the change must follow the abort
+	checkRun := func() error { return f.Run.Check(ctx, s.app, s.client, s.prefix) } // a newer run may have had the lock
+	if err := s.abort(ctx, stuck.Token, takenOverReason, abortID, checkRun); err != nil {
 		return err
 	}
 	if f.HasNotes(s.app) {
@@ -129,6 +139,9 @@ func (s *setup) takeOver(ctx context.Context, before *wire.RolloutStatus, plan *
 	}
 	var isRevert bool
 	err := s.app.WithToken(ctx, s.client, s.prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error {
+		if err := f.Run.Start(ctx, s.app, s.client, s.prefix); err != nil {
+			return err
+		}
 		rest, err := plan.AfterAbort(ctx, abortID)
 		if err != nil {
 			return err
@@ -138,7 +151,9 @@ func (s *setup) takeOver(ctx context.Context, before *wire.RolloutStatus, plan *
 		}
 		once := *s.Flags
 		once.takesOver = false
-		return once.Run(ctx, s.app, s.client, rest, token, f)
+		err = once.Run(ctx, s.app, s.client, rest, token, f)
+		f.Run.End(ctx, s.app, s.client, s.prefix, err)
+		return err
 	})
 	if err != nil || !isRevert {
 		return err
@@ -162,17 +177,21 @@ func (s *setup) awaitRevert(ctx context.Context, plan *plans.Plan) error {
 // abortFailed undoes the change of a rollout that this run has resumed, and returns how the command exits.
 func (p *pipeline) abortFailed(ctx context.Context, t turn) error {
 	record := t.state.Record
-	if err := p.abort(context.WithoutCancel(ctx), record.Token, failedReason, client.NewRequestID()); err != nil {
+	always := func() error { return nil } // like an undo, this is right even if a newer run has started
+	if err := p.abort(context.WithoutCancel(ctx), record.Token, failedReason, client.NewRequestID(), always); err != nil {
 		p.narrator.explainFailedUndo(err)
 		return err
 	}
 	return p.awaitOldValues(ctx, t)
 }
 
-// abort ends the stuck rollout with a token, and writes its old values back.
-func (s *setup) abort(ctx context.Context, token uint64, reason, requestID string) error {
+// abort ends the stuck rollout with a token, and writes its old values back. check can stop each try.
+func (s *setup) abort(ctx context.Context, token uint64, reason, requestID string, check func() error) error {
 	end := wire.EndRollout{Token: token, Holder: cli.DefaultHolder(s.app)}
 	for began := time.Now(); ; {
+		if err := check(); err != nil {
+			return err
+		}
 		_, err := cli.Call(ctx, s.client, func(ctx context.Context) (*client.Committed, error) {
 			return s.client.AbortRollout(ctx, s.prefix, end, client.Reason(reason), client.RequestID(requestID))
 		})

@@ -17,36 +17,62 @@ import (
 // succeed just because its first run has written the values. With asks, the user must agree before it continues a
 // rollout, because that gives the stored values to further instances.
 func (r *Flags) Verify(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.Plan, f *plans.Flags, asks bool) error {
-	if !r.On {
-		return nil
-	}
 	prefix := p.Have.Prefix
+	s, err := r.ReadToVerify(ctx, c, prefix)
+	if err != nil {
+		return err
+	}
+	if isUnfinished, err := r.inspect(ctx, a, c, s); err != nil || !isUnfinished {
+		return err
+	}
+	if asks {
+		if err := cli.Confirm(ctx, a, "", "Continue to roll out the last change of "+term.Printable(prefix)+"?"); err != nil {
+			return err
+		}
+	}
+	return WithToken(ctx, a, c, prefix, f, func(ctx context.Context, token uint64) error { return r.resume(ctx, a, c, p, token, f) })
+}
+
+// VerifyLocked is Verify for work of WithToken. s comes from ReadToVerify, under the same lock.
+func (r *Flags) VerifyLocked(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.Plan, token uint64, f *plans.Flags, s *wire.RolloutStatus) error {
+	if isUnfinished, err := r.inspect(ctx, a, c, s); err != nil || !isUnfinished {
+		return err
+	}
+	return r.resume(ctx, a, c, p, token, f)
+}
+
+// ReadToVerify returns the status that a plan without changes is judged by, or nil without a rollout.
+func (r *Flags) ReadToVerify(ctx context.Context, c *cli.Caller, prefix string) (*wire.RolloutStatus, error) {
+	if !r.On {
+		return nil, nil
+	}
 	limit := namedConsumers
 	if r.takesOver {
 		limit = wire.MaxPage
 	}
 	s, err := trees.ReadRollout(ctx, c, prefix, limit)
-	if err != nil {
-		return err
+	return &s, err
+}
+
+// inspect reports whether the last change has yet to be rolled out. It returns an error if the consumers don't
+// work with it.
+func (r *Flags) inspect(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.RolloutStatus) (isUnfinished bool, err error) {
+	if !r.On {
+		return false, nil
 	}
-	isExcused := r.takesOver && steering.HasOnlySickMachines(&s) // they would not hold up a change either
-	keepWorst(&s)
+	isExcused := r.takesOver && steering.HasOnlySickMachines(s) // they would not hold up a change either
+	keepWorst(s)
 	switch {
 	case s.State == wire.RolloutRefused && !isExcused:
-		return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("%w\n%s", refusalOf(&s), trees.AdviseRefusal(ctx, c, &s)))
+		return false, cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("%w\n%s", refusalOf(s), trees.AdviseRefusal(ctx, c, s)))
 	case s.State == wire.RolloutStuck || s.State == wire.RolloutRolling || trees.IsUnderWay(s.Rollout):
-		if asks {
-			if err := cli.Confirm(ctx, a, "", "Continue to roll out the last change of "+term.Printable(prefix)+"?"); err != nil {
-				return err
-			}
-		}
-		return WithToken(ctx, a, c, prefix, f, func(ctx context.Context, token uint64) error { return r.resume(ctx, a, c, p, token, f) })
+		return true, nil
 	}
-	warnOfSickMachines(a, &s)
+	warnOfSickMachines(a, s)
 	if !r.insists { // there is nothing to roll out, so nobody has to try it
-		return nil
+		return false, nil
 	}
-	return r.checkConsumers(&s)
+	return false, r.checkConsumers(s)
 }
 
 // resume watches the rollout of keys that matched the plan before the lock was taken. The previous holder
