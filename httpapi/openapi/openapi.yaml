@@ -3868,6 +3868,7 @@ components:
         refusal: {$ref: '#/components/schemas/Consumer'}
         untested: {$ref: '#/components/schemas/Untested'}
         cures: {type: boolean, description: As in the status of the prefix.}
+        heldBack: {$ref: '#/components/schemas/HeldBack'}
 
     Untested:
       type: object
@@ -3887,6 +3888,24 @@ components:
       properties:
         name: {type: string, description: Of one of those consumers.}
         sick: {type: integer, format: int64, description: How many there are.}
+
+    HeldBack:
+      type: object
+      description: >-
+        Compares the consumers that stages hold back with those that have the change. It is absent
+        unless a consumer that is held back works.
+      required: [working]
+      properties:
+        working: {type: integer, format: int64, description: "Of those that are waiting: they are healthy with the previous values."}
+        sickCanaries:
+          type: integer
+          format: int64
+          description: >-
+            The consumers that fail their health check with the change of a stuck rollout, in services
+            where none passes with the change, and one passes without it.
+        lasting:
+          type: boolean
+          description: That has been so for longer than health checks take to notice the end of an outage.
 
     Flapping:
       type: object
@@ -4218,6 +4237,7 @@ components:
               items: {$ref: '#/components/schemas/SickService'}
               description: Those that follow the prefix, by name. At most 10.
             flapping: {$ref: '#/components/schemas/Flapping'}
+            heldBack: {$ref: '#/components/schemas/HeldBack'}
             heldBy:
               type: string
               description: The prefix of a rollout here, above or below, that has stages left to open.

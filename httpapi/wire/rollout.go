@@ -224,6 +224,7 @@ type FollowedTree struct {
 	// These are as in RolloutStatus.
 	Untested *Untested `json:"untested,omitempty"`
 	Cures    bool      `json:"cures,omitempty"`
+	HeldBack *HeldBack `json:"heldBack,omitempty"`
 }
 
 // RolloutStatus answers GET /v1/rollouts/{prefix}.
@@ -249,6 +250,7 @@ type RolloutStatus struct {
 
 	SickServices []SickService `json:"sickServices,omitempty"` // that follow the prefix, by name; at most 10
 	Flapping     *Flapping     `json:"flapping,omitempty"`     // nil if no consumer flaps
+	HeldBack     *HeldBack     `json:"heldBack,omitempty"`     // nil unless a consumer that is held back works
 
 	HeldBy string         `json:"heldBy,omitempty"` // prefix of a rollout here, above or below, that has stages left to open
 	Stages *StageProgress `json:"stages,omitempty"` // only with ?stages=true

@@ -146,6 +146,7 @@ func (sc *scope) summarize(all []judged, rows []*row) *wire.RolloutStatus {
 		}
 	}
 	status.SickServices = findSickServices(all)
+	status.HeldBack = sc.findHeldBack(all, status.State == wire.RolloutStuck)
 	sc.addUntested(status, all)
 	return status
 }

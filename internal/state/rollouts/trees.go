@@ -45,7 +45,7 @@ func Trees(s *fsm.State, now time.Time, mayRead func(key string) bool) ([]wire.F
 		status := sc.summarize(judged, rows)
 		tree := wire.FollowedTree{
 			Prefix: prefix, State: changeState(status), Revision: status.Revision, Counts: status.Counts, Change: status.Change,
-			Untested: status.Untested, Cures: status.Cures,
+			Untested: status.Untested, Cures: status.Cures, HeldBack: status.HeldBack,
 		}
 		rows = slices.DeleteFunc(rows, func(r *row) bool { return !r.fails() })
 		if len(rows) > 0 {

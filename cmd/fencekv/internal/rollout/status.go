@@ -42,9 +42,10 @@ Consumers are exec --watch, render --watch, and programs that report:
   gone     during a rollout, it died without them, or its trial is repeated
   dropped  it has stopped reporting, and may still run
 
-RUNNING is the last revision with which a consumer was healthy. If one fails,
-the suspects are the changes between that revision and its first failure, in all
-prefixes that it follows. An undo is advised only if one change is to blame.
+RUNNING is the last revision with which a consumer was healthy, or the one with
+which it fails its health check. If one fails, the suspects are the changes
+between its last health and its first failure, in all prefixes that it follows.
+An undo is advised only if the failure points to one change.
 
 The exit code is 9 if a consumer has refused or is lost, or a change is stuck.
 With --watch, it is also 9 if the rollout is undone.`,
@@ -128,9 +129,9 @@ func adviseContinuing(s *wire.RolloutStatus) string {
 		again += ", with --take-over"
 	}
 	switch u := s.Untested; {
-	case u == nil && len(s.Causes) > 0:
+	case u == nil && len(s.Causes) > 0, trees.DoOnlyCanariesFail(s):
 		return ""
-	case u == nil, u.Over, u.Case == wire.UntestedRelapse:
+	case u == nil, u.Over && !trees.HasSickCanaries(s), u.Case == wire.UntestedRelapse:
 		return "\nTo continue it: " + again
 	}
 	return "\nTo continue it when the consumers work again: " + again
@@ -195,7 +196,7 @@ func describeConsumers(s *wire.RolloutStatus) string {
 	if s.State == wire.RolloutUnwatched && s.Counts.Dropped == 0 {
 		return "no consumer reports"
 	}
-	return trees.DescribeCounts(s.Counts)
+	return trees.DescribeConsumers(s.Counts, s.HeldBack)
 }
 
 func describeChange(revision uint64, author, at, reason string) string {
@@ -245,8 +246,12 @@ func describeCheckFailure(c *wire.Consumer) string {
 
 // describeRunning returns the revision that a consumer runs, and the changes that stages keep from it.
 func describeRunning(c *wire.Consumer, newest uint64) string {
-	running := min(c.Running, newest) // later revisions have the same keys
-	held := slices.DeleteFunc(slices.Clone(c.RunningHeld), func(change uint64) bool { return change > running })
+	running, held := c.Running, c.RunningHeld
+	if c.Sick { // unlike a refusal, a failed check doesn't bring the previous values back
+		running, held = c.Revision, c.Held
+	}
+	running = min(running, newest) // later revisions have the same keys
+	held = slices.DeleteFunc(slices.Clone(held), func(change uint64) bool { return change > running })
 	switch {
 	case len(held) == 0:
 		return term.Number(running)
@@ -294,7 +299,7 @@ func treesSheet(all *wire.Rollouts) term.Sheet {
 	sheet := term.Sheet{Head: []string{"followed", "last change", "by", "at", "consumers"}, Optional: []string{"at"}}
 	for _, t := range all.Trees {
 		change := cmp.Or(t.Change, &wire.LatestChange{})
-		sheet.Rows = append(sheet.Rows, []string{t.Prefix, t.State, authorOf(change), change.At, trees.DescribeCounts(t.Counts)})
+		sheet.Rows = append(sheet.Rows, []string{t.Prefix, t.State, authorOf(change), change.At, trees.DescribeConsumers(t.Counts, t.HeldBack)})
 	}
 	if all.MoreTrees > 0 {
 		sheet.Rows = append(sheet.Rows, []string{fmt.Sprintf("and %d more", all.MoreTrees)})

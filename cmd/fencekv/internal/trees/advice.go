@@ -84,12 +84,47 @@ func adviseEnding(ctx context.Context, caller *cli.Caller, s *wire.RolloutStatus
 		return AdviseStuck(s.Prefix, s.Rollout.Revision)
 	case slices.ContainsFunc(s.Causes, func(c wire.Cause) bool { return c.Found }):
 		return AdviseCauses(ctx, caller, s.Causes)
+	case DoOnlyCanariesFail(s):
+		return adviseRevert(ctx, caller, s)
 	}
 	advice := AdviseCauses(ctx, caller, s.Causes) + "\nThe stuck rollout may be a good change, so find the cause before you abort or accept it"
-	if slices.ContainsFunc(s.Causes, func(c wire.Cause) bool { return c.Sick > 0 }) {
+	if HasSickCanaries(s) {
+		advice += "\nConsumers without the change have just recovered. If those with it still fail in 20 seconds, revert it"
+	} else if slices.ContainsFunc(s.Causes, func(c wire.Cause) bool { return c.Sick > 0 }) {
 		advice += "\nIf consumers still fail their health check after you have mended the cause, the change may be bad too. Then abort it"
 	}
 	return advice
+}
+
+// HasSickCanaries reports whether a service of a stuck rollout is sick with the change, and works without it.
+func HasSickCanaries(s *wire.RolloutStatus) bool {
+	return s.HeldBack != nil && s.HeldBack.SickCanaries > 0
+}
+
+// DoOnlyCanariesFail is like HasSickCanaries, but the canaries have had the time to recover from an outage too.
+func DoOnlyCanariesFail(s *wire.RolloutStatus) bool { return HasSickCanaries(s) && s.HeldBack.Lasting }
+
+// adviseRevert is for a change that no cause blames, because its canaries were sick before they got it.
+func adviseRevert(ctx context.Context, caller *cli.Caller, s *wire.RolloutStatus) string {
+	var lines []string
+	suspectsChange := func(c wire.Cause) bool {
+		return slices.ContainsFunc(c.Suspects, func(suspect wire.SuspectChange) bool { return suspect.Revision == s.Rollout.Revision })
+	}
+	if others := slices.DeleteFunc(slices.Clone(s.Causes), suspectsChange); len(others) > 0 {
+		lines = append(lines, AdviseCauses(ctx, caller, others))
+	}
+	lines = append(lines,
+		fmt.Sprintf("The change is probably bad: the health check fails in %s with it, and passes without it",
+			term.CountOf(int(s.HeldBack.SickCanaries), "consumer")),
+		"The same apply would give it to further consumers. Run that only if the failing machines are broken")
+	if s.Cures {
+		lines = append(lines, "Another service has recovered with this change, and an undo may make it sick again")
+	} else {
+		lines = append(lines,
+			"To revert it: run apply --take-over with the files from before the change",
+			"To undo it: "+EndCommand("abort", s.Prefix, s.Rollout.Revision))
+	}
+	return strings.Join(lines, "\n")
 }
 
 // AdviseTakeOver is the way on from a stuck rollout that holds instances back.

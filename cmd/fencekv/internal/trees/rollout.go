@@ -37,8 +37,15 @@ func CountConsumers(n wire.ConsumerCounts) int {
 func CountBlamed(n wire.ConsumerCounts) int { return int(n.Refused + n.Lost - n.Unrelated) }
 
 // DescribeCounts returns a text such as "1 of 3 consumers healthy, 1 trying, 1 waiting".
-func DescribeCounts(n wire.ConsumerCounts) string {
+func DescribeCounts(n wire.ConsumerCounts) string { return DescribeConsumers(n, nil) }
+
+// DescribeConsumers is like DescribeCounts, and adds how many work while they are held back. Those never count as
+// healthy, because scripts take "8 of 8 consumers healthy" for the end of a rollout.
+func DescribeConsumers(n wire.ConsumerCounts, held *wire.HeldBack) string {
 	text := fmt.Sprintf("%d of %s healthy", n.Healthy, term.CountOf(CountConsumers(n)+int(n.Lost+n.Gone+n.Dropped), "consumer"))
+	if held != nil && n.Healthy == 0 { // it would read as if the service was down
+		text += " with the new values"
+	}
 	add := func(count int64, state string) {
 		if count > 0 {
 			text += fmt.Sprintf(", %d %s", count, state)
@@ -50,5 +57,8 @@ func DescribeCounts(n wire.ConsumerCounts) string {
 	add(n.Waiting, wire.ConsumerWaiting)
 	add(n.Gone, wire.ConsumerGone)
 	add(n.Dropped, wire.ConsumerDropped)
+	if held != nil {
+		text += fmt.Sprintf(" (%d work%s with the previous values)", held.Working, term.Mark(held.Working == 1, "s"))
+	}
 	return text
 }

@@ -13,6 +13,8 @@ import { offerEnding } from "./endrollout.js";
 import { authorOf, byline, reasonOf } from "./parts.js";
 import { note } from "./value.js";
 
+/** @typedef {{working: number, sickCanaries?: number, lasting?: boolean}} HeldBack */
+
 const MAX_CONSUMERS = 12;
 
 // The states of folders and consumers, and the phases of rollouts.
@@ -64,7 +66,7 @@ export class Rollout {
       h("div", { class: "card-header", role: "status" },
         h("div", { class: "row" }, h("h3", "Rollout"),
           stateBadge(state === "rolling" && rollout?.phase === "baking" ? "baking" : state)),
-        h("span", { class: "muted small" }, countsText(counts))),
+        h("span", { class: "muted small" }, countsText(status))),
       h("div", { class: "stack padded" },
         present.length > 0 &&
           h("div", { class: "meter", "data-key": "meter", "aria-hidden": true }, present.map(part)),
@@ -72,7 +74,7 @@ export class Rollout {
           changeSummary(status),
           h("div", { class: "row" }, endButtons(this.#context, status, this.#refresh))),
         isUnfinished(rollout) && rollout.stage && stageLine(rollout.stage),
-        causes.map((cause) => this.#cause(cause)),
+        causes.map((cause) => this.#cause(inLightOf(status, cause))),
         overlapping.map((other) => this.#otherRollout(other)),
         stuck &&
           h("div", { class: "notice danger" }, h("p", stuck), wayOn(status, isBlamed(counts))),
@@ -99,9 +101,23 @@ export class Rollout {
   }
 }
 
-export function countsText(counts) {
+/** @param {{counts: any, heldBack?: HeldBack}} status */
+export function countsText({ counts, heldBack }) {
   const present = CONSUMER_STATES.filter((each) => counts[each] > 0);
-  return present.map((each) => `${count(counts[each])} ${each}`).join(" · ");
+  const text = present.map((each) => `${count(counts[each])} ${each}`).join(" · ");
+  if (!heldBack) return text;
+  const work = heldBack.working === 1 ? "works" : "work";
+  return `${text} (${count(heldBack.working)} ${work} with the previous values)`;
+}
+
+/**
+ * Drops a cause's doubt about the stuck change, once only the consumers with that change fail.
+ * @param {{rollout?: any, heldBack?: HeldBack}} status
+ * @param {any} cause
+ */
+export function inLightOf({ rollout, heldBack }, cause) {
+  const isSuspected = cause.suspects?.some(({ revision }) => revision === rollout?.revision);
+  return heldBack?.lasting && isSuspected && !cause.found ? { ...cause, noUndo: undefined } : cause;
 }
 
 /** Names the change that consumers react to. A rollout that has ended may be long before it. */
@@ -127,24 +143,36 @@ export function whyStuck({ rollout, counts, untested }) {
 
 /**
  * Says how a pipeline gets past a stuck rollout.
- * @param {{rollout?: any, untested?: {case: string, over?: boolean}, cures?: boolean}} status
+ * @param {{rollout?: any, untested?: {case: string, over?: boolean}, cures?: boolean,
+ *   heldBack?: HeldBack}} status
  * @param {boolean} [blamed] whether consumers fail because of its change
  */
-export function wayOn({ rollout, untested, cures }, blamed = false) {
+export function wayOn({ rollout, untested, cures, heldBack }, blamed = false) {
   if (rollout?.phase !== "stuck") return undefined;
   const { stage } = rollout;
   const holdsBack = stage && stage.number <= stage.sizes.length;
   const command = h("code", holdsBack ? "fencekv apply --take-over" : "fencekv apply");
-  if (blamed) return h("p", "To roll out a correction, run ", command, " with it.");
-  const mustWait = untested && !untested.over && untested.case !== "relapse";
-  return h("p",
-    cures && "A service has recovered with this change, and an abort may make it sick again. ",
+  if (blamed) return h("p", "Revert or correct the files, and run ", command, " with them.");
+  const cureWarning = cures &&
+    "A service has recovered with this change, and an abort may make it sick again. ";
+  if (heldBack?.lasting) {
+    return h("p", h("strong", "The change is probably bad: "), "the health check fails in ",
+      `${plural(heldBack.sickCanaries, "consumer")} with it, and passes without it. `, cureWarning,
+      cures ? "Correct" : "Revert or correct", " the files, and run ", command,
+      " with them. The same files would give the change to further consumers.");
+  }
+  const isOngoing = untested && !untested.over && untested.case !== "relapse";
+  const mustWait = isOngoing || heldBack?.sickCanaries;
+  return h("p", cureWarning,
+    heldBack?.sickCanaries && "Consumers without the change have just recovered. " +
+      "If those with it still fail in 20 seconds, revert it. ",
     mustWait ? "When the consumers work again, run " : "Run ", command,
     " with the same files to continue. With corrected files, you can run it at any time.");
 }
 
 /** Offers to end an unfinished rollout. If a right is missing, the node's refusal names it. */
-export function endButtons(context, { prefix, change, rollout, counts, blamed }, refresh) {
+export function endButtons(context, status, refresh) {
+  const { prefix, change, rollout, counts, blamed, heldBack } = status;
   if (!isUnfinished(rollout) || !context.rights.can("write", prefix)) return [];
   const button = (text, action) => {
     const onclick = () => offerEnding(context, { rollout, change }, action).finally(refresh);
@@ -152,7 +180,7 @@ export function endButtons(context, { prefix, change, rollout, counts, blamed },
     return h("button", { "data-key": text, "aria-label": label, onclick }, text);
   };
   // Accepting would give all consumers what has failed in a stage.
-  const failed = blamed || isBlamed(counts);
+  const failed = blamed || isBlamed(counts) || heldBack?.lasting;
   if (rollout.stage && failed) return [button("Abort", "abort")];
   return [button("Abort", "abort"), button("Accept", "accept")];
 }
@@ -193,7 +221,7 @@ function consumerItem(consumer, newest) {
     stateBadge(state),
     h("p", reason && [reason, h("br")],
       h("span", { class: "muted small" },
-        `${remarks.filter(Boolean).join(" · ")} · `, lastHealthy(consumer, newest))));
+        `${remarks.filter(Boolean).join(" · ")} · `, runningValues(consumer, newest))));
 }
 
 /**
@@ -207,15 +235,21 @@ function checkFailureOf({ state, checkFailure }) {
 }
 
 // A consumer reports a revision of the store, which can be after the newest change of the folder.
-function lastHealthy({ running, runningHeld = [], crashes }, newest) {
+function runningValues(consumer, newest) {
+  const { sick, crashes } = consumer;
+  // Unlike a refusal, a failed check doesn't bring the previous values back.
+  const [running, runningHeld = []] = sick
+    ? [consumer.revision, consumer.held]
+    : [consumer.running, consumer.runningHeld];
   if (!running) return "not yet healthy";
   const revision = Math.min(running, newest);
   const held = runningHeld.filter((change) => change <= revision);
+  const label = sick ? "has revision" : "last healthy with revision";
   if (held.length === 1 && held[0] === revision) {
     return numbered("has the values before revision", revision);
   }
   return [
-    numbered(crashes ? "last ran revision" : "last healthy with revision", revision),
+    numbered(crashes ? "last ran revision" : label, revision),
     held.map((change) => [" ", numbered("without", change)]),
   ];
 }

@@ -6,7 +6,9 @@ import { href } from "../../lib/router.js";
 import {
   causeDetails, causeTitle, countCrashed, isSickness, undoButtons,
 } from "../keys/causes.js";
-import { changeSummary, countsText, endButtons, wayOn, whyStuck } from "../keys/rollout.js";
+import {
+  changeSummary, countsText, endButtons, inLightOf, wayOn, whyStuck,
+} from "../keys/rollout.js";
 
 const DROPPED = "A consumer that stops reporting has died, or can't use the cluster. " +
   "If it still runs, it may have old values.";
@@ -22,8 +24,10 @@ export function treeFindings(context, { rollouts, trees, causes = [] }) {
   });
   const isExplained = ({ prefix, state }) =>
     state === "refused" || causes.some(({ rollout }) => rollout?.prefix === prefix);
+  const failing = trees.filter((tree) => tree.heldBack?.lasting).map((t) => statusOf(t.prefix));
+  const revised = (cause) => failing.reduce((each, status) => inLightOf(status, each), cause);
   return [
-    ...causes.map((cause) => causeFinding(context, cause, statusOf)),
+    ...causes.map((cause) => causeFinding(context, revised(cause), statusOf)),
     ...trees.map((tree) => !isExplained(tree) && treeFinding(context, statusOf(tree.prefix))),
   ].filter(Boolean);
 }
@@ -59,7 +63,7 @@ function causeLabel(cause) {
 
 // Returns undefined if all is well.
 function treeFinding(context, status) {
-  const { prefix, counts } = status;
+  const { prefix } = status;
   const headline = headlineOf(status);
   if (!headline) return undefined;
   const [tone, label, title] = headline;
@@ -74,13 +78,14 @@ function treeFinding(context, status) {
       wayOn(status),
       label === "Dropped" ? h("p", DROPPED) : changeSummary(status),
       label === "Baking" && h("p", BAKING),
-      h("p", { class: "muted small" }, `Consumers: ${countsText(counts) || "none"}`),
+      h("p", { class: "muted small" }, `Consumers: ${countsText(status) || "none"}`),
     ],
     actions: endButtons(context, status, context.refresh),
   };
 }
 
-function headlineOf({ prefix, state, counts, rollout, untested }) {
+function headlineOf({ prefix, state, counts, rollout, untested, heldBack }) {
+  if (heldBack?.lasting) return ["danger", "Stuck", `The change of ${prefix} is probably bad`];
   if (state === "stuck" && untested) {
     return ["danger", "Untested", `The rollout of ${prefix} has stopped without a result`];
   }

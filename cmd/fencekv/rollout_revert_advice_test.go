@@ -1,0 +1,53 @@
+package main
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// mergeDuringOutage leaves a change untested on one of four consumers. Their checks fail for the value "bad".
+func (c *company) mergeDuringOutage(value string) (endOutage func()) {
+	var isDown atomic.Bool
+	c.fencekv("apply - app/", "a: old", 0, "")
+	for range 4 {
+		c.podWithCheck(func(value string) bool { return !isDown.Load() && value != "bad" })
+	}
+	isDown.Store(true)
+	time.Sleep(time.Minute)
+	c.launch("apply - app/ --rollout --stages 1", "a: "+value).ends(wire.ExitRollout, "can't be tested")
+	return func() { isDown.Store(false) }
+}
+
+// If this fails, on-call gives a bad value to a further consumer, or believes that a working service is down.
+func TestStatusAdvisesRevertAfterOutage(t *testing.T) {
+	inEmptyCompany(t, func(c *company) {
+		c.mergeDuringOutage("bad")()
+		time.Sleep(15 * time.Second)
+		c.fencekv("rollout status app/", "", wire.ExitRollout, `(?s)still fail in 20 seconds, revert it.*To continue it when the consumers work again`)
+		time.Sleep(30 * time.Second)
+		for _, want := range []string{
+			`stuck: 0 of 4 consumers healthy with the new values, 1 refused, 3 waiting \(3 work with the previous values\)\n`,
+			`refused +\d+ +fails its health check: no database\n(.* waiting, held back +before \d+\n){3}`,
+			`stayed sick with it\nThe change is probably bad: the health check fails in 1 consumer with it, and passes without it\n.*\n` +
+				`To revert it: run apply --take-over with the files from before the change\n` +
+				`To undo it: fencekv rollout abort app/ --revision \d+\nTo replace it with a correction: .*\n\z`,
+		} {
+			c.fencekv("rollout status app/", "", wire.ExitRollout, want)
+		}
+		c.fencekv("rollout status", "", wire.ExitRollout, `\(3 work with the previous values\)`)
+		c.launch("apply - app/ --rollout --stages 1 --take-over", "a: old").ends(0, "4 of 4 consumers healthy")
+	})
+}
+
+// If this fails, on-call reverts a good change after an outage.
+func TestStatusAdvisesGoodChangeAgainAfterOutage(t *testing.T) {
+	inEmptyCompany(t, func(c *company) {
+		c.mergeDuringOutage("good")()
+		time.Sleep(time.Minute)
+		c.fencekv("rollout status app/", "", wire.ExitRollout,
+			`(?s)1 of 4 consumers healthy, 3 waiting \(3 work with the previous values\).*To continue it: run the same apply again`)
+	})
+}
