@@ -3869,6 +3869,7 @@ components:
         untested: {$ref: '#/components/schemas/Untested'}
         cures: {type: boolean, description: As in the status of the prefix.}
         heldBack: {$ref: '#/components/schemas/HeldBack'}
+        continuedBy: {type: string, description: As in its rollout.}
 
     Untested:
       type: object
@@ -3995,6 +3996,7 @@ components:
         prefix: {type: string}
         phase: {type: string}
         revision: {type: integer, format: int64, description: Of the change.}
+        continuedBy: {type: string, description: As in the rollout. Only `overlapping` has it.}
 
     Rollout:
       type: object

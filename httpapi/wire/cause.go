@@ -30,4 +30,6 @@ type RolloutRef struct {
 	Prefix   string `json:"prefix"`
 	Phase    string `json:"phase"`
 	Revision uint64 `json:"revision"` // of the change
+
+	ContinuedBy string `json:"continuedBy,omitempty"` // as in Rollout; only in RolloutStatus.Overlapping
 }

@@ -225,6 +225,8 @@ type FollowedTree struct {
 	Untested *Untested `json:"untested,omitempty"`
 	Cures    bool      `json:"cures,omitempty"`
 	HeldBack *HeldBack `json:"heldBack,omitempty"`
+
+	ContinuedBy string `json:"continuedBy,omitempty"` // as in its Rollout
 }
 
 // RolloutStatus answers GET /v1/rollouts/{prefix}.

@@ -116,3 +116,51 @@ func TestOnlyCanariesFail(t *testing.T) {
 	p.see("has revision 9")
 	advisesRevert("rollout-canaries")
 }
+
+// If this fails, on-call is called to a rollout that a node takes care of, or looks for the person who has ended it.
+func TestNodeContinuesRollout(t *testing.T) {
+	t.Parallel()
+	unattended := func(continuedBy string) *wire.RolloutStatus {
+		s := stuckInFirstStage()
+		s.Rollout.Unattended, s.Rollout.ContinuedBy = true, continuedBy
+		return s
+	}
+	node := newStagedStatus(t, unattended(""))
+	p := open(t, node.url+"/ui/#/overview")
+	p.hurry()
+	p.see("1 thing needs attention", "The leader should continue it")
+	p.checkLooks("overview-awaits-node")
+
+	node.status.Store(unattended("n2"))
+	p.see("Nothing needs attention", "node n2 continues the rollout", "Nobody has to act", "Abort", "Accept")
+	p.checkLooks("overview-continued")
+
+	failing := withSickCanary(unattended("n2"))
+	failing.Causes[0].Found, failing.Causes[0].Rollout = true, &wire.RolloutRef{Prefix: "app/", Phase: wire.PhaseStuck, Revision: 9}
+	node.status.Store(failing)
+	p.see("It is about to undo the change", "node n2 continues the rollout")
+	p.seeNo("--take-over")
+	p.checkLooks("overview-continued-failing")
+
+	node.status.Store(unattended("n2"))
+	p.visit("#/keys?key=app/")
+	p.see("Continued by a node", "It will finish or undo it")
+	p.seeNo("Stuck")
+	p.checkLooks("rollout-continued")
+
+	refused := stuckInFirstStage()
+	refused.Rollout.Obstacle = "its record is too old"
+	node.status.Store(refused)
+	p.see("No node continues it, because its record is too old", "--take-over")
+	p.checkLooks("rollout-obstacle")
+
+	for phase, want := range map[string]string{wire.PhaseDone: "was finished by node n2", wire.PhaseRolledBack: "was undone by node n2"} {
+		s := stuckInFirstStage()
+		s.State, s.Change.State, s.HeldBack = wire.RolloutHealthy, wire.RolloutHealthy, nil
+		s.Counts, s.Consumers = wire.ConsumerCounts{Healthy: 1}, s.Consumers[:1]
+		s.Rollout.Phase, s.Rollout.EndedBy, s.Rollout.EndedByNode = phase, "node n2", true
+		node.status.Store(s)
+		p.see(want)
+		p.checkLooks("rollout-node-" + phase)
+	}
+}

@@ -15,6 +15,7 @@ var (
 	rolloutCache  = prometheus.NewDesc("fencekv_rollout_cache_bytes", "Memory of decoded reports and records. Near its limit of 32 MiB, status gets slower.", nil, nil)
 	followedTrees = prometheus.NewDesc("fencekv_followed_trees", "Prefixes with consumers or an unfinished rollout. Only the worst 100 have series.", nil, nil)
 	changeState   = prometheus.NewDesc("fencekv_change_state", "1 for the state of the newest change of a followed prefix, and 0 for the others.", []string{"prefix", "state"}, nil)
+	continued     = prometheus.NewDesc("fencekv_rollout_continued", "1 for a prefix whose stuck rollout a node continues.", []string{"prefix"}, nil)
 	consumers     = prometheus.NewDesc("fencekv_consumers", "Consumers of a prefix. Those that lag also count as trying or waiting.", []string{"prefix", "state"}, nil)
 	refusalCauses = prometheus.NewDesc("fencekv_refusal_causes", "Causes for which consumers fail: found in a change of the prefix, or unclear for its consumers.", []string{"prefix", "state"}, nil)
 	sickCauses    = prometheus.NewDesc("fencekv_sickness_causes", "Those of fencekv_refusal_causes whose consumers all run, and fail their health checks.", []string{"prefix", "state"}, nil)
@@ -25,7 +26,7 @@ type treeCollector struct{ node Node }
 
 // Describe implements prometheus.Collector.
 func (treeCollector) Describe(to chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{rolloutCache, followedTrees, changeState, consumers, refusalCauses, sickCauses} {
+	for _, desc := range []*prometheus.Desc{rolloutCache, followedTrees, changeState, continued, consumers, refusalCauses, sickCauses} {
 		to <- desc
 	}
 }
@@ -53,6 +54,9 @@ func (c treeCollector) Collect(to chan<- prometheus.Metric) {
 	for _, t := range trees[:min(len(trees), maxTrees)] {
 		for _, state := range []string{wire.RolloutRolling, wire.RolloutHealthy, wire.RolloutRefused, wire.RolloutStuck} {
 			to <- prometheus.MustNewConstMetric(changeState, prometheus.GaugeValue, map[bool]float64{true: 1}[t.State == state], t.Prefix, state)
+		}
+		if t.ContinuedBy != "" {
+			to <- prometheus.MustNewConstMetric(continued, prometheus.GaugeValue, 1, t.Prefix)
 		}
 		for state, n := range map[string]int64{
 			wire.ConsumerHealthy: t.Counts.Healthy, wire.ConsumerTrying: t.Counts.Trying, wire.ConsumerWaiting: t.Counts.Waiting,

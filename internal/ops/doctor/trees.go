@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
@@ -17,6 +18,7 @@ func checkChanges(c *Check, f *facts) string {
 	s := newestSeries(c, f)
 	refused, stuck := s.byPrefix("change_state", wire.RolloutRefused), s.byPrefix("change_state", wire.RolloutStuck)
 	lagging, dropped := s.byPrefix("consumers", "lagging"), s.byPrefix("consumers", wire.ConsumerDropped)
+	continued := s.byPrefix("rollout_continued", "")
 	hasCauses := s["fencekv_refusal_causes"] != nil
 	warnOfCauses := func(state, ofRefusal, ofSickness string) {
 		all, sick := s.byPrefix("refusal_causes", state), s.byPrefix("sickness_causes", state)
@@ -38,8 +40,8 @@ func checkChanges(c *Check, f *facts) string {
 			warn("A consumer has refused the last change of %q.", prefix)
 		case lagging[prefix] > 0:
 			warn("The last change of %q is stuck. Consumers that lag: %d.", prefix, lagging[prefix])
-		case stuck[prefix] > 0:
-			c.add(Warn, advice+" `fencekv apply --take-over` continues the rollout, or replaces it with a correction.",
+		case stuck[prefix] > 0 && continued[prefix] == 0:
+			c.add(Warn, advice+" Read that first. `fencekv apply --take-over` then continues the rollout, or replaces it with a revert or a correction.",
 				"The rollout of %q is stuck, because its pipeline has ended.", prefix)
 			f.needs(showRollout, folderOf(prefix))
 		}
@@ -51,6 +53,9 @@ func checkChanges(c *Check, f *facts) string {
 	}
 	if s["fencekv_followed_trees"] == nil {
 		return "These builds don't report on changes."
+	}
+	if len(continued) > 0 {
+		return fmt.Sprintf("Nobody has to act. Rollouts that a node continues, because their pipeline is gone: %d.", len(continued))
 	}
 	return "No change is refused or stuck, and no consumer has dropped out."
 }

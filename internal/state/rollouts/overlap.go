@@ -25,7 +25,7 @@ func Overlapping(s *fsm.State, prefix string) (found []wire.RolloutRef) {
 }
 
 func refTo(r *wire.Rollout) *wire.RolloutRef {
-	return &wire.RolloutRef{Prefix: r.Prefix, Phase: r.Phase, Revision: r.Revision}
+	return &wire.RolloutRef{Prefix: r.Prefix, Phase: r.Phase, Revision: r.Revision, ContinuedBy: r.ContinuedBy}
 }
 
 // foldersOf yields the prefixes of a key that end in a slash, the shortest first.

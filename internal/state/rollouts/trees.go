@@ -47,6 +47,9 @@ func Trees(s *fsm.State, now time.Time, mayRead func(key string) bool) ([]wire.F
 			Prefix: prefix, State: changeState(status), Revision: status.Revision, Counts: status.Counts, Change: status.Change,
 			Untested: status.Untested, Cures: status.Cures, HeldBack: status.HeldBack,
 		}
+		if status.Rollout != nil {
+			tree.ContinuedBy = status.Rollout.ContinuedBy
+		}
 		rows = slices.DeleteFunc(rows, func(r *row) bool { return !r.fails() })
 		if len(rows) > 0 {
 			tree.Refusal = new(v.hideInRow(slices.MinFunc(rows, compareRows)))

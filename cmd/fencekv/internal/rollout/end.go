@@ -67,9 +67,13 @@ func checkEnding(ctx context.Context, c *cli.Caller, s *wire.RolloutStatus, verb
 	if verb == "accept" {
 		lines = []string{s.Prefix + " has no stuck rollout", "Nothing was changed"}
 	}
+	if r := s.Rollout; r != nil && r.EndedByNode {
+		lines = append(lines, fmt.Sprintf("Revision %d: %s", r.Revision, trees.DescribeNodeEnd(r)))
+	}
 	for _, r := range s.Overlapping {
 		wider := term.Mark(len(r.Prefix) < len(s.Prefix), ", and may change other keys too")
-		lines = append(lines, fmt.Sprintf("The rollout of %s is %s%s", term.Printable(r.Prefix), r.Phase, wider), adviseOther(ctx, c, verb, r))
+		lines = append(lines, fmt.Sprintf("The rollout of %s is %s%s", term.Printable(r.Prefix), trees.DescribePhase(r.Phase, r.ContinuedBy), wider),
+			adviseOther(ctx, c, verb, r))
 	}
 	if verb == "abort" && len(s.Overlapping) == 0 {
 		lines = append(lines, trees.AdviseRefusal(ctx, c, s))
@@ -115,6 +119,7 @@ func abort(ctx context.Context, a *cli.App, c *cli.Caller, prefix, reason string
 }
 
 func showEnded(a *cli.App, verb string, r *wire.Rollout) error {
+	r.Unattended, r.OlderNodes, r.Obstacle, r.ContinuedBy = false, false, "", "" // r was read before its end
 	return a.ShowResult(r, func() term.Sheet {
 		return term.Sheet{Rows: [][]string{{verb, fmt.Sprintf("revision %d of %s", r.Revision, r.Prefix)}}}
 	})

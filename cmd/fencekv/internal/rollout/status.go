@@ -47,8 +47,8 @@ which it fails its health check. If one fails, the suspects are the changes
 between its last health and its first failure, in all prefixes that it follows.
 An undo is advised only if the failure points to one change.
 
-The exit code is 9 if a consumer has refused or is lost, or a change is stuck.
-With --watch, it is also 9 if the rollout is undone.`,
+The exit code is 9 if a consumer has refused or is lost, or a change is stuck
+and no node continues it. With --watch, it is also 9 if the rollout is undone.`,
 		Example:           "  fencekv rollout status app/web/",
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
@@ -100,8 +100,14 @@ func printStatus(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.Rollout
 	}
 	var err error
 	switch state := changeState(s); {
+	case trees.IsContinued(s.Rollout) && s.Counts.Refused+s.Counts.Lost == 0:
+		cli.Notef(a, "%s\n", trees.AdviseContinued(s))
+		return nil
+	case trees.IsContinued(s.Rollout):
+		err = fmt.Errorf("not all consumers work with the current keys\n%s%s", adviseOtherCauses(ctx, c, s), trees.AdviseContinued(s))
 	case s.State == wire.RolloutStuck:
-		err = fmt.Errorf("the rollout is stuck: %s\n%s%s", explainStuck(s), trees.AdviseStuckStatus(ctx, c, s), adviseContinuing(s))
+		err = fmt.Errorf("the rollout is stuck: %s\n%s%s%s",
+			explainStuck(s), explainNode(s.Rollout), trees.AdviseStuckStatus(ctx, c, s), adviseContinuing(s))
 	case state == wire.RolloutRefused && trees.IsUnderWay(s.Rollout) && trees.CountBlamed(s.Counts) > 0:
 		err = errors.New("not all consumers work with the current keys\nThe pipeline is about to undo its change")
 	case state == wire.RolloutRefused:
@@ -122,6 +128,30 @@ func explainStuck(s *wire.RolloutStatus) string {
 	return "its change is untested, because " + term.Printable(s.Untested.Why)
 }
 
+// explainNode returns a line about an unattended rollout that no node continues now, or "".
+func explainNode(r *wire.Rollout) string {
+	switch {
+	case r.Obstacle != "":
+		return "No node continues it, because " + term.Printable(r.Obstacle) + "\n"
+	case r.OlderNodes:
+		return "The leader should continue it, unless it is older than 0.11.0. Act only if it has been stuck for a minute\n"
+	case r.Unattended:
+		return "The leader should continue it. Act only if it has been stuck for a minute\n"
+	}
+	return ""
+}
+
+// adviseOtherCauses returns lines about the failures that the end of the prefix's rollout won't mend, or "".
+func adviseOtherCauses(ctx context.Context, c *cli.Caller, s *wire.RolloutStatus) string {
+	others := slices.DeleteFunc(slices.Clone(s.Causes), func(cause wire.Cause) bool {
+		return cause.Rollout != nil && cause.Rollout.Prefix == s.Prefix
+	})
+	if len(others) == 0 {
+		return ""
+	}
+	return trees.AdviseCauses(ctx, c, others) + "\n"
+}
+
 // adviseContinuing returns a further line for a stuck rollout that another run may finish, or "".
 func adviseContinuing(s *wire.RolloutStatus) string {
 	again := "run the same apply again"
@@ -140,7 +170,7 @@ func adviseContinuing(s *wire.RolloutStatus) string {
 // adviseOverlapping names a stuck rollout above or below the prefix, for which consumers may wait. It may return "".
 func adviseOverlapping(s *wire.RolloutStatus) string {
 	for _, r := range s.Overlapping {
-		if r.Phase == wire.PhaseStuck && s.Counts.Waiting > 0 {
+		if r.Phase == wire.PhaseStuck && r.ContinuedBy == "" && s.Counts.Waiting > 0 {
 			return "another rollout is stuck. To see it: " + trees.StatusCommand(r.Prefix)
 		}
 	}
@@ -176,12 +206,20 @@ func summarySheet(s *wire.RolloutStatus) term.Sheet {
 		rows = append(rows, []string{"hidden", "reasons or other prefixes of consumers, which you may not read"})
 	}
 	for _, r := range s.Overlapping {
-		rows = append(rows, []string{"other rollout", fmt.Sprintf("%s, revision %d of %s", r.Phase, r.Revision, r.Prefix)})
+		rows = append(rows, []string{"other rollout", fmt.Sprintf("%s, revision %d of %s",
+			trees.DescribePhase(r.Phase, r.ContinuedBy), r.Revision, r.Prefix)})
 	}
 	if r := s.Rollout; r != nil {
 		rows = append(rows,
 			[]string{"last rollout", fmt.Sprintf("%s, revision %d by %s, %s", r.Phase, r.Revision, pipelineName(r), r.At)},
 			[]string{"reason", r.Reason}, []string{"failure", r.Failure}, []string{"ended by", r.EndedBy})
+		if trees.IsContinued(r) {
+			rows = append(rows, []string{"continued by", "node " + r.ContinuedBy})
+		}
+		if trees.IsUnderWay(r) && r.Unattended {
+			rows = append(rows, []string{"unattended", "if the pipeline dies, the leader continues the rollout" +
+				term.Mark(r.OlderNodes, ", unless it is older than 0.11.0")})
+		}
 		if r.Stage != nil {
 			rows = append(rows, []string{"reached", trees.DescribeStage(r.Stage)})
 		}
@@ -268,7 +306,7 @@ func listRollouts(ctx context.Context, a *cli.App, c *cli.Caller) error {
 	}
 	sheet := term.Sheet{Head: []string{"prefix", "phase", "revision", "at", "by", "reason"}, Optional: []string{"at", "by"}}
 	for _, r := range all.Rollouts {
-		sheet.Rows = append(sheet.Rows, []string{r.Prefix, r.Phase, term.Number(r.Revision), r.At, pipelineName(&r), r.Reason})
+		sheet.Rows = append(sheet.Rows, []string{r.Prefix, trees.DescribePhase(r.Phase, r.ContinuedBy), term.Number(r.Revision), r.At, pipelineName(&r), r.Reason})
 	}
 	if all.More > 0 {
 		sheet.Rows = append(sheet.Rows, []string{fmt.Sprintf("and %d more", all.More)})
@@ -283,14 +321,17 @@ func listRollouts(ctx context.Context, a *cli.App, c *cli.Caller) error {
 		}
 	}
 	const advice = "Add its prefix to this command to see what to do"
-	if len(all.Rollouts) > 0 && all.Rollouts[0].Phase == wire.PhaseStuck {
+	if slices.ContainsFunc(all.Rollouts, func(r wire.Rollout) bool { return r.Phase == wire.PhaseStuck && r.ContinuedBy == "" }) {
 		return cli.ExitWith(a, wire.ExitRollout, errors.New("a rollout is stuck\n"+advice))
 	}
 	if len(all.Causes) > 0 {
 		return cli.ExitWith(a, wire.ExitRollout, errors.New("not all consumers work with the current keys\n"+trees.AdviseCauses(ctx, c, all.Causes)))
 	}
-	if len(all.Trees) > 0 && (all.Trees[0].State == wire.RolloutRefused || all.Trees[0].State == wire.RolloutStuck) {
-		return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("the last change of %s is %s\n%s", all.Trees[0].Prefix, all.Trees[0].State, advice))
+	for _, t := range all.Trees {
+		isStuck := t.State == wire.RolloutStuck && t.ContinuedBy == ""
+		if isStuck || t.State == wire.RolloutRefused {
+			return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("the last change of %s is %s\n%s", t.Prefix, t.State, advice))
+		}
 	}
 	return nil
 }
@@ -299,7 +340,9 @@ func treesSheet(all *wire.Rollouts) term.Sheet {
 	sheet := term.Sheet{Head: []string{"followed", "last change", "by", "at", "consumers"}, Optional: []string{"at"}}
 	for _, t := range all.Trees {
 		change := cmp.Or(t.Change, &wire.LatestChange{})
-		sheet.Rows = append(sheet.Rows, []string{t.Prefix, t.State, authorOf(change), change.At, trees.DescribeConsumers(t.Counts, t.HeldBack)})
+		sheet.Rows = append(sheet.Rows, []string{
+			t.Prefix, trees.DescribePhase(t.State, t.ContinuedBy), authorOf(change), change.At, trees.DescribeConsumers(t.Counts, t.HeldBack),
+		})
 	}
 	if all.MoreTrees > 0 {
 		sheet.Rows = append(sheet.Rows, []string{fmt.Sprintf("and %d more", all.MoreTrees)})

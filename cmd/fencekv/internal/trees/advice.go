@@ -52,11 +52,7 @@ func AdviseCauses(ctx context.Context, caller *cli.Caller, causes []wire.Cause) 
 		}
 		switch r := c.Rollout; {
 		case r != nil && r.Phase == wire.PhaseStuck:
-			advise := AdviseStuck
-			if s, err := ReadRollout(ctx, caller, r.Prefix, 1); err != nil || HasFailedInStages(&s) {
-				advise = AdviseFailedStages
-			}
-			lines = append(lines, "Its rollout is stuck", advise(r.Prefix, r.Revision))
+			lines = append(lines, adviseStuckCause(ctx, caller, r))
 		case r != nil:
 			lines = append(lines, "The pipeline is about to undo its change")
 		case c.NoUndo != "":
@@ -66,8 +62,23 @@ func AdviseCauses(ctx context.Context, caller *cli.Caller, causes []wire.Cause) 
 	return strings.Join(lines, "\n")
 }
 
+// adviseStuckCause is for a cause whose change is that of a stuck rollout.
+func adviseStuckCause(ctx context.Context, caller *cli.Caller, r *wire.RolloutRef) string {
+	advise := AdviseStuck
+	switch s, err := ReadRollout(ctx, caller, r.Prefix, 1); {
+	case IsContinued(s.Rollout):
+		return AdviseContinued(&s)
+	case err != nil, HasFailedInStages(&s):
+		advise = AdviseFailedStages
+	}
+	return "Its rollout is stuck\n" + advise(r.Prefix, r.Revision)
+}
+
 // AdviseStuckStatus is the advice for a status whose rollout is stuck.
 func AdviseStuckStatus(ctx context.Context, caller *cli.Caller, s *wire.RolloutStatus) string {
+	if IsContinued(s.Rollout) {
+		return AdviseContinued(s)
+	}
 	advice := adviseEnding(ctx, caller, s)
 	if s.HeldBy == s.Prefix { // otherwise any apply gets through
 		advice += "\n" + AdviseTakeOver

@@ -32,6 +32,7 @@ const STATES = {
   done: ["Done", "ok"],
   "rolled-back": ["Rolled back", "warn"],
   stuck: ["Stuck", "danger"],
+  continued: ["Continued by a node", "accent"],
   superseded: ["Superseded", ""],
 };
 const CONSUMER_STATES = ["healthy", "trying", "refused", "lost", "waiting", "gone", "dropped"];
@@ -57,7 +58,7 @@ export class Rollout {
 
   #card(status) {
     const { revision, counts, consumers, rollout, change, causes = [], overlapping = [] } = status;
-    const state = change?.state ?? status.state;
+    const state = rollout?.continuedBy ? "continued" : change?.state ?? status.state;
     const stuck = whyStuck(status);
     const present = CONSUMER_STATES.filter((each) => counts[each] > 0);
     const others = present.reduce((sum, each) => sum + counts[each], 0) - consumers.length;
@@ -74,10 +75,11 @@ export class Rollout {
           changeSummary(status),
           h("div", { class: "row" }, endButtons(this.#context, status, this.#refresh))),
         isUnfinished(rollout) && rollout.stage && stageLine(rollout.stage),
-        causes.map((cause) => this.#cause(inLightOf(status, cause))),
+        causes.map((cause) => this.#cause(inLightOf(status, cause), overlapping)),
         overlapping.map((other) => this.#otherRollout(other)),
         stuck &&
-          h("div", { class: "notice danger" }, h("p", stuck), wayOn(status, isBlamed(counts))),
+          h("div", { class: state === "continued" ? "notice" : "notice danger" },
+            h("p", stuck), wayOn(status, isBlamed(counts))),
         rollout && !isUnfinished(rollout) && !(change?.revision > rollout.recorded) &&
           ending(rollout)),
       h("ul", { "aria-label": "Consumers" }, consumers.map((each) => consumerItem(each, revision))),
@@ -86,18 +88,20 @@ export class Rollout {
       others > 0 && note(`And ${count(others)} more. Those in trouble come first.`));
   }
 
-  #cause(cause) {
+  #cause(cause, overlapping) {
     const { rollout } = cause;
+    const node = overlapping.find(({ prefix }) => prefix === rollout?.prefix)?.continuedBy;
+    const advice = node ? `Node ${node} is about to undo` : "To undo it, abort";
     return h("div", { class: "notice danger row spread" },
       h("div", h("strong", causeTitle(cause)), causeDetails(this.#context, cause),
-        rollout && rollout.prefix !== this.#prefix && h("p", "To undo it, abort the rollout of ",
+        rollout && rollout.prefix !== this.#prefix && h("p", advice, " the rollout of ",
           folderLink(this.#context.rights, rollout.prefix), ".")),
       h("div", { class: "row" }, undoButtons(this.#context, cause, this.#refresh)));
   }
 
-  #otherRollout({ prefix, phase }) {
-    return h("p", stateBadge(phase), " A rollout of ", folderLink(this.#context.rights, prefix),
-      " is unfinished.");
+  #otherRollout({ prefix, phase, continuedBy }) {
+    return h("p", stateBadge(continuedBy ? "continued" : phase),
+      " A rollout of ", folderLink(this.#context.rights, prefix), " is unfinished.");
   }
 }
 
@@ -130,6 +134,9 @@ export function changeSummary({ change, rollout }) {
 
 /** @param {{rollout?: any, counts: any, untested?: {why: string, over?: boolean}}} status */
 export function whyStuck({ rollout, counts, untested }) {
+  if (rollout?.continuedBy) {
+    return `The pipeline is gone, so node ${rollout.continuedBy} continues the rollout.`;
+  }
   if (rollout?.phase === "stuck" && untested) {
     return `The change is untested, because ${untested.why}. ` +
       `${untested.over ? "That is over. " : ""}Its values are still in the store.`;
@@ -142,13 +149,37 @@ export function whyStuck({ rollout, counts, untested }) {
 }
 
 /**
+ * Says how a stuck rollout can end.
+ * @param {Parameters<typeof nextRun>[0]} status
+ * @param {boolean} [blamed] whether consumers fail because of its change
+ */
+export function wayOn(status, blamed = false) {
+  const { rollout } = status;
+  if (rollout?.phase !== "stuck") return undefined;
+  if (rollout.continuedBy) {
+    return h("p", blamed ? "It is about to undo the change. " : "It will finish or undo it. ",
+      h("strong", "Nobody has to act."),
+      " An abort, an accept or the next job still wins over the node.");
+  }
+  const node = whatNodesDo(rollout);
+  return [node && h("p", node), nextRun(status, blamed)];
+}
+
+/** @param {{unattended?: boolean, obstacle?: string, olderNodes?: boolean}} rollout */
+function whatNodesDo({ unattended, obstacle, olderNodes }) {
+  if (obstacle) return `No node continues it, because ${obstacle}.`;
+  const unless = olderNodes ? ", unless it is older than 0.11.0" : "";
+  return unattended &&
+    `The leader should continue it${unless}. Act only if it has been stuck for a minute.`;
+}
+
+/**
  * Says how a pipeline gets past a stuck rollout.
  * @param {{rollout?: any, untested?: {case: string, over?: boolean}, cures?: boolean,
  *   heldBack?: HeldBack}} status
- * @param {boolean} [blamed] whether consumers fail because of its change
+ * @param {boolean} blamed
  */
-export function wayOn({ rollout, untested, cures, heldBack }, blamed = false) {
-  if (rollout?.phase !== "stuck") return undefined;
+function nextRun({ rollout, untested, cures, heldBack }, blamed) {
   const { stage } = rollout;
   const holdsBack = stage && stage.number <= stage.sizes.length;
   const command = h("code", holdsBack ? "fencekv apply --take-over" : "fencekv apply");
@@ -200,11 +231,13 @@ function stageLine({ number, sizes }) {
 }
 
 function ending(rollout) {
-  const { phase, at, reason, failure, endedBy } = rollout;
-  const verb = phase === "done" ? "accepted" : "aborted";
+  const { phase, at, reason, failure, endedBy, endedByNode } = rollout;
+  const [kept, dropped] = endedByNode ? ["finished", "undone"] : ["accepted", "aborted"];
+  const verb = phase === "done" ? kept : dropped;
   return h("p", { "data-key": "ending" }, stateBadge(phase),
     ` The rollout ${reason ? `“${reason}” ` : ""}of ${authorOf(rollout)} `,
-    endedBy ? `was ${verb} by ${endedBy}` : "has ended", ` (${time(at)}). `, failure);
+    endedBy ? `was ${verb} by ${endedBy}` : "has ended",
+    endedByNode && ", because its pipeline was gone", ` (${time(at)}). `, failure);
 }
 
 function consumerItem(consumer, newest) {

@@ -43,7 +43,9 @@ function causeFinding(context, cause, statusOf) {
     details: [
       first.reason && h("pre", `${first.name}: ${first.reason}`),
       causeDetails(context, cause),
-      rollout && h("p", whyStuck({ rollout, counts: {} }) || "The pipeline is about to undo it."),
+      rollout && h("p",
+        whyStuck({ rollout: statusOf(rollout.prefix).rollout ?? rollout, counts: {} }) ||
+        "The pipeline is about to undo it."),
       rollout && wayOn(statusOf(rollout.prefix), true),
     ],
     actions: rollout
@@ -85,6 +87,9 @@ function treeFinding(context, status) {
 }
 
 function headlineOf({ prefix, state, counts, rollout, untested, heldBack }) {
+  if (rollout?.continuedBy) {
+    return ["accent", "Continued", `A node continues the rollout of ${prefix}`];
+  }
   if (heldBack?.lasting) return ["danger", "Stuck", `The change of ${prefix} is probably bad`];
   if (state === "stuck" && untested) {
     return ["danger", "Untested", `The rollout of ${prefix} has stopped without a result`];
