@@ -1,11 +1,11 @@
 package client
 
 import (
-	"log/slog"
 	"strings"
 	"sync"
 
 	"github.com/fencekv/fencekv/client/internal/bind"
+	"github.com/fencekv/fencekv/client/internal/logs"
 	"github.com/fencekv/fencekv/internal/text/document"
 )
 
@@ -51,7 +51,7 @@ func (t *Tree) bind(prefix string, into any, convert bool) error {
 	warnings, err := bind.Decode(t.JSON(prefix), into, bind.Options{Convert: convert})
 	for _, warning := range warnings {
 		if _, logged := loggedWarnings.LoadOrStore(warning, true); !logged {
-			slog.Warn("fencekv: "+warning.Text, "prefix", prefix)
+			logs.Warn("fencekv: "+warning.Text, "prefix", prefix)
 		}
 	}
 	return err

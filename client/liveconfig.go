@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"runtime"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client/internal/bind"
+	"github.com/fencekv/fencekv/client/internal/logs"
 	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -109,7 +109,7 @@ func FollowConfig[T any](ctx context.Context, c *Client, o ConfigOptions[T]) (*L
 	o.Layers, o.Optional = slices.Clone(o.Layers), slices.Clone(o.Optional)
 	if o.OnError == nil {
 		o.OnError = func(err error) {
-			slog.Warn("fencekv: trouble with the configuration", "layers", o.Layers, "error", err)
+			logs.Warn("fencekv: trouble with the configuration", "layers", o.Layers, "error", err)
 		}
 	}
 	l := &LiveConfig[T]{options: o, cache: newConfigCache(o.Cache, o.Layers, c.cfg.Endpoints), retries: checkRetries{limit: o.RetryCheckFor}}

@@ -3,11 +3,11 @@ package client
 import (
 	"bytes"
 	"errors"
-	"log/slog"
 	"reflect"
 	"slices"
 
 	"github.com/fencekv/fencekv/client/internal/bind"
+	"github.com/fencekv/fencekv/client/internal/logs"
 )
 
 // bind decodes a document. It repeats no warning that the previous document had.
@@ -25,7 +25,7 @@ func (l *LiveConfig[T]) bind(d configDocument, value *T) error {
 		switch {
 		case l.warned[warning]:
 		case warning.LogOnly:
-			slog.Warn("fencekv: "+warning.Text, "layers", l.options.Layers)
+			logs.Warn("fencekv: "+warning.Text, "layers", l.options.Layers)
 		default:
 			l.warn(errors.New(warning.Text))
 		}

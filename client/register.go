@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/logs"
 	"github.com/fencekv/fencekv/client/internal/nodes"
 	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -44,6 +45,7 @@ type Registration struct {
 	request wire.Acquire // without the value
 	pace    pace
 	onError func(error) // may be nil
+	notices logs.Queue  // calls onError, which usually logs
 
 	overwrites overwrites
 	leaving    atomic.Bool // the last flush has begun, so no put waits at a busy node

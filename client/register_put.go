@@ -22,8 +22,12 @@ func (r *Registration) run() {
 			retries = newPutRetries(r.pace)
 			continue
 		}
-		if retries.isNews(err) && r.onError != nil && r.open.Err() == nil {
-			r.onError(err)
+		if retries.isNews(err) && r.onError != nil {
+			r.notices.Do(func() {
+				if r.open.Err() == nil {
+					r.onError(err)
+				}
+			})
 		}
 		paused, cancel := r.beginPause(retries.pauseAfter(err))
 		_ = r.await(paused, func() bool { return r.value != value && !refusesEveryValue(err) }) // or the pause is over

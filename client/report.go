@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 
+	"github.com/fencekv/fencekv/client/internal/logs"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -106,7 +106,7 @@ func (c *Client) NewReporter(o ReporterOptions) *Reporter {
 		return r
 	}
 	if o.OnError == nil {
-		o.OnError = func(err error) { slog.Warn("fencekv: "+unseenWarning, "prefixes", o.Prefixes, "error", err) }
+		o.OnError = func(err error) { logs.Warn("fencekv: "+unseenWarning, "prefixes", o.Prefixes, "error", err) }
 	}
 	onError := func(err error) {
 		if c.needsOperator(err) {

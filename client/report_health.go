@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/logs"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -37,7 +37,7 @@ func newHealthCheck(o ReporterOptions) *healthCheck {
 		o.HealthyWithin = defaultHealthyWithin
 	}
 	if o.HealthyWithin <= healthDelay {
-		slog.Warn("fencekv: HealthyWithin ends before the first health check begins, so every change counts as a sickness. "+
+		logs.Warn("fencekv: HealthyWithin ends before the first health check begins, so every change counts as a sickness. "+
 			"Make it more than 1s", "prefixes", o.Prefixes, "healthyWithin", o.HealthyWithin)
 	}
 	return &healthCheck{healthState: healthState{within: o.HealthyWithin}}
@@ -46,7 +46,7 @@ func newHealthCheck(o ReporterOptions) *healthCheck {
 // warnOfIdleCheck is for a Reporter that can't report.
 func warnOfIdleCheck(o ReporterOptions, why string) {
 	if o.Health != nil {
-		slog.Warn("fencekv: the program's health check never runs, because "+why, "prefixes", o.Prefixes)
+		logs.Warn("fencekv: the program's health check never runs, because "+why, "prefixes", o.Prefixes)
 	}
 }
 

@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
+	"github.com/fencekv/fencekv/client/internal/logs"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/jobs"
 )
@@ -195,7 +195,7 @@ func (z *zoneCheck) check(value []byte, due *jobs.Run) error {
 		z.warn(warning)
 		return nil
 	}
-	slog.Warn("fencekv: a job has several time zones", "lock", z.resource, "reason", warning)
+	logs.Warn("fencekv: a job has several time zones", "lock", z.resource, "reason", warning)
 	return nil
 }
 

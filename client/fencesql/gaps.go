@@ -2,9 +2,9 @@ package fencesql
 
 import (
 	"context"
-	"log/slog"
 	"strings"
 
+	"github.com/fencekv/fencekv/client/internal/logs"
 	"github.com/fencekv/fencekv/internal/sqlguard/pgcheck"
 )
 
@@ -27,14 +27,14 @@ func (db guarded) logGaps(ctx context.Context, lock string) (mixesNames bool) {
 	var gaps string
 	err := db.QueryRowContext(ctx, `SELECT `+db.home+`fencekv_gaps($1, $2)`, lock, mixesNames).Scan(&gaps)
 	if sqlState(err) == "42883" {
-		slog.DebugContext(ctx, "fencekv: the guard is outdated, and can't list its gaps", "lock", lock)
+		logs.DebugContext(ctx, "fencekv: the guard is outdated, and can't list its gaps", "lock", lock)
 		err = db.QueryRowContext(ctx, gapOfOldGuard, lock, mixesNames).Scan(&gaps)
 	}
 	if err != nil {
-		slog.WarnContext(ctx, "fencekv: the guard could not be checked", "lock", lock, "reason", err)
+		logs.WarnContext(ctx, "fencekv: the guard could not be checked", "lock", lock, "reason", err)
 	}
 	for gap := range strings.Lines(gaps) {
-		slog.WarnContext(ctx, "fencekv: the guard has a gap", "lock", lock, "gap", strings.TrimSpace(gap))
+		logs.WarnContext(ctx, "fencekv: the guard has a gap", "lock", lock, "gap", strings.TrimSpace(gap))
 	}
 	return mixesNames
 }

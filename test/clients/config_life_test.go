@@ -54,6 +54,9 @@ func TestLife(t *testing.T) {
 				t.Log(row.name)
 				row.run(s)
 			}
+			if name == "starter" {
+				outlastsBlockedLog(s, production)
+			}
 		})
 	}
 }

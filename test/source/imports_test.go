@@ -38,14 +38,15 @@ func imports() map[string][]string {
 		"schema":             {"fsm", "internal/state/jobs", "internal/text/document", "internal/text/textfile"},
 		"snapshot":           {"fsm", "internal/state/shortrecord"},
 		"fsm":                {"internal/state/packing", "internal/state/treediff", "internal/state/briefid", "internal/state/shortrecord", "internal/text/document"},
-		"client":             {"internal/text/jsonerror", "internal/sys/lookup", "httpapi/wire", "internal/sqlguard/pgcheck", "internal/state/jobs", "internal/state/briefid", "internal/cacheorigin", "internal/calltrace", "internal/certs", "internal/compat", "internal/text/document", "internal/sys/envproxy", "internal/sys/randomid", "internal/text/redact", "internal/text/textfile", "internal/version", "internal/text/yamlfile", "client/internal/fault", "client/internal/traffic", "client/internal/turns", "client/internal/nodes", "client/internal/links", "client/internal/ways"},
+		"client":             {"internal/text/jsonerror", "internal/sys/lookup", "httpapi/wire", "internal/sqlguard/pgcheck", "internal/state/jobs", "internal/state/briefid", "internal/cacheorigin", "internal/calltrace", "internal/certs", "internal/compat", "internal/text/document", "internal/sys/envproxy", "internal/sys/randomid", "internal/text/redact", "internal/text/textfile", "internal/version", "internal/text/yamlfile", "client/internal/fault", "client/internal/logs", "client/internal/traffic", "client/internal/turns", "client/internal/nodes", "client/internal/links", "client/internal/ways"},
 		// The client's machinery, which must not know Client.
 		"client/internal/fault":   {},
+		"client/internal/logs":    {},
 		"client/internal/traffic": {},
 		"client/internal/turns":   {},
 		"client/internal/nodes":   {"client/internal/fault", "client/internal/traffic"},
 		"client/internal/links":   {"client/internal/fault", "httpapi/wire"},
-		"client/internal/ways":    {"client/internal/fault", "client/internal/traffic", "client/internal/nodes", "client/internal/links", "httpapi/wire", "internal/certs", "internal/sys/coalesce", "internal/sys/envproxy", "internal/sys/lookup"},
+		"client/internal/ways":    {"client/internal/fault", "client/internal/logs", "client/internal/traffic", "client/internal/nodes", "client/internal/links", "httpapi/wire", "internal/certs", "internal/sys/coalesce", "internal/sys/envproxy", "internal/sys/lookup"},
 		// A server inside its users' tests. Nothing that is released imports it.
 		"client/clienttest":            {"client", "cluster", "internal/lossy", "internal/server"},
 		"examples":                     {"client", "httpapi/wire"},

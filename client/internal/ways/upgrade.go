@@ -3,13 +3,13 @@ package ways
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptrace"
 	"time"
 
 	"github.com/fencekv/fencekv/client/internal/links"
+	"github.com/fencekv/fencekv/client/internal/logs"
 	"github.com/fencekv/fencekv/client/internal/nodes"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
@@ -109,7 +109,7 @@ func (u *upgrade) run() upgradeResult {
 	if pause == retryFailedUpgrade && handshake >= all.TryTimeout { // plain HTTP would only add handshakes
 		return upgradeResult{err: connectionError(err, &u.route, false)}
 	}
-	slog.Debug("fencekv: falling back to plain HTTP, which is slower", "endpoint", endpoint.URL, "reason", err)
+	logs.DebugContext(context.Background(), "fencekv: falling back to plain HTTP, which is slower", "endpoint", endpoint.URL, "reason", err)
 	return upgradeResult{err: links.ErrUseHTTP, retryAt: time.Now().Add(pause)}
 }
 

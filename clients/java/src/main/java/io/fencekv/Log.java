@@ -1,5 +1,6 @@
 package io.fencekv;
 
+import io.fencekv.internal.LogQueue;
 import java.util.function.Consumer;
 
 /** Reports trouble that has no caller to go to. */
@@ -11,7 +12,19 @@ final class Log {
   }
 
   static void warn(String what) {
+    writeAside(what, null);
+  }
+
+  /**
+   * Is for a warning that can hold up only the program's own call. It is written in that thread,
+   * so that the log shows its context, such as the request.
+   */
+  static void warnInCall(String what) {
     write(what, null);
+  }
+
+  static void warnInCall(String what, Throwable why) {
+    warnInCall(what + ": " + Text.reason(why));
   }
 
   /** Calls the user's listener, whose failure must not end the client's work. */
@@ -24,7 +37,15 @@ final class Log {
   }
 
   static void listenerFailed(Throwable why) {
-    write("a listener has failed", why);
+    writeAside("a listener has failed", why);
+  }
+
+  private static void writeAside(String what, Throwable failure) {
+    try {
+      LogQueue.write(() -> write(what, failure));
+    } catch (OutOfMemoryError e) {
+      // There is no memory for the message either.
+    }
   }
 
   /** Logs an error if there is a failure, and else a warning. */

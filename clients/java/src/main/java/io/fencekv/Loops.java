@@ -1,5 +1,6 @@
 package io.fencekv;
 
+import io.fencekv.internal.LogQueue;
 import java.lang.invoke.MethodHandles;
 import java.util.List;
 import java.util.concurrent.locks.LockSupport;
@@ -25,7 +26,7 @@ final class Loops {
         Failure.class, Failure.Kind.class, Retries.class, Retries.Round.class, Retries.State.class,
         Retries.Step.class, Connection.class, Connection.Framing.class, Head.class, Json.class,
         JsonParser.class, Pace.class, Registration.class, Stay.class, Traffic.class,
-        Cleanup.class);
+        Cleanup.class, LogQueue.class);
     try {
       for (Class<?> type : needed) {
         MethodHandles.lookup().ensureInitialized(type);

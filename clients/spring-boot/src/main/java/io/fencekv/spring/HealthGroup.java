@@ -2,6 +2,7 @@ package io.fencekv.spring;
 
 import io.fencekv.HealthCheck;
 import io.fencekv.UnhealthyException;
+import io.fencekv.internal.LogQueue;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -90,7 +91,8 @@ final class HealthGroup
     return () -> {
       Reading reading = actuator.read(group);
       if (!isInspected.getAndSet(true)) {
-        findFlaw(reading).ifPresent(flaw -> LOG.warn("the health group " + group + " " + flaw));
+        findFlaw(reading).ifPresent(
+            flaw -> LogQueue.write(() -> LOG.warn("the health group " + group + " " + flaw)));
       }
       if (FAILING.contains(reading.status())) {
         throw new UnhealthyException("the group " + group + " is " + reading.describe());

@@ -1,5 +1,6 @@
 package io.fencekv.spring;
 
+import io.fencekv.internal.LogQueue;
 import java.util.ArrayList;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -43,8 +44,9 @@ final class HiddenProperties {
       List<ConfigurationPropertyName> hidden = changed.stream()
           .filter(name -> sets(relaxed, name)).toList();
       if (!hidden.isEmpty()) {
-        LOG.warn("the values of " + hidden + " in " + importName + " have no effect, because "
-            + source.getName() + " sets them too. Remove them from one of the two");
+        String warning = "the values of " + hidden + " in " + importName + " have no effect, "
+            + "because " + source.getName() + " sets them too. Remove them from one of the two";
+        LogQueue.write(() -> LOG.warn(warning));
         hidden.forEach(changed::remove);
       }
     }

@@ -8,6 +8,7 @@ import io.fencekv.LeaseLostException;
 import io.fencekv.LockOptions;
 import io.fencekv.RefusedException;
 import io.fencekv.WriteOption;
+import io.fencekv.internal.LogQueue;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.format.DateTimeParseException;
@@ -159,7 +160,8 @@ final class JobLock {
 
     private void expire() {
       try {
-        LOG.warn("the job has lost the lock " + key + ", because its lockAtMostFor is over");
+        String loss = "the job has lost the lock " + key + ", because its lockAtMostFor is over";
+        LogQueue.write(() -> LOG.warn(loss));
       } finally {
         release();
       }
