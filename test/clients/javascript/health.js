@@ -2,6 +2,7 @@
 // shared cases.
 
 import assert from "node:assert/strict";
+import { versions } from "node:process";
 import { fails, isNode, other, run, runtime, setUp, until } from "./driver.js";
 
 /** Returns the report of the only consumer of a prefix. @param {string} prefix */
@@ -10,9 +11,13 @@ async function reportOf(prefix) {
   return JSON.parse(keys[0]?.value ?? "{}");
 }
 
-/** Returns how a program of healthprograms.js has ended. @param {string} name */
-async function endOf(name) {
-  const ended = await run(runtime[0], ["healthprograms.js", name]).catch((error) => error);
+/**
+ * Returns how a program of healthprograms.js has ended.
+ * @param {string} name @param {string[]} flags of the runtime
+ */
+async function endOf(name, ...flags) {
+  const args = [...flags, "healthprograms.js", name];
+  const ended = await run(runtime[0], args).catch((error) => error);
   return `${ended.stdout}${ended.stderr}${ended.signal ?? ended.code ?? 0}`;
 }
 
@@ -60,6 +65,10 @@ export default {
   async "a health check runs outside the request that has started it"() {
     assert.equal(await endOf("startedInRequest"), "0");
     if (isNode) assert.equal(await endOf("importedInRequest"), "0");
+    if (!isNode || parseInt(versions.node) < 24) return;
+    for (const name of ["startedInRequest", "importedInRequest"]) {
+      assert.equal(await endOf(name, "--no-async-context-frame"), "0");
+    }
   },
 
   async "a health check that can't work warns once"() {
