@@ -179,7 +179,9 @@ func (p *pipeline) abortFailed(ctx context.Context, t turn) error {
 	record := t.state.Record
 	always := func() error { return nil } // like an undo, this is right even if a newer run has started
 	if err := p.abort(context.WithoutCancel(ctx), record.Token, failedReason, client.NewRequestID(), always); err != nil {
-		p.narrator.explainFailedUndo(err)
+		if _, isExplained := errors.AsType[*trees.OutdatedError](err); !isExplained {
+			p.narrator.explainFailedUndo(err)
+		}
 		return err
 	}
 	return p.awaitOldValues(ctx, t)
@@ -196,7 +198,7 @@ func (s *setup) abort(ctx context.Context, token uint64, reason, requestID strin
 			return s.client.AbortRollout(ctx, s.prefix, end, client.Reason(reason), client.RequestID(requestID))
 		})
 		if client.CodeOf(err) != wire.CodeLockHeld || time.Since(began) > abortWait {
-			return err
+			return s.explainLostRace(ctx, token, err)
 		}
 		if err := pause(ctx, abortWait/10); err != nil {
 			return err
