@@ -126,7 +126,7 @@ func (s *setup) hasFailedForGood(ctx context.Context) (bool, error) {
 func (s *setup) takeOver(ctx context.Context, before *wire.RolloutStatus, plan *plans.Plan, f *plans.Flags) error {
 	stuck := before.Rollout
 	abortID := plan.AbortID(stuck.Token)
-	s.app.Host.OutliveReaders()                                         // the change must follow the abort
+	s.app.Host.OutliveReaders()                                                     // the change must follow the abort
 	checkRun := func() error { return f.Run.Check(ctx, s.app, s.client, s.prefix) } // a newer run may have had the lock
 	if err := s.abort(ctx, stuck.Token, takenOverReason, abortID, checkRun); err != nil {
 		return err
