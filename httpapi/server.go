@@ -24,6 +24,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/login"
 	"github.com/fencekv/fencekv/httpapi/internal/metrics"
 	"github.com/fencekv/fencekv/httpapi/internal/store"
+	"github.com/fencekv/fencekv/httpapi/internal/unattended"
 	"github.com/fencekv/fencekv/httpapi/internal/unseen"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/trouble"
@@ -53,6 +54,7 @@ type Handler struct {
 	metrics   *metrics.Set
 	unseen    *unseen.Memory
 	locks     *locks.Handlers
+	rollouts  *unattended.Leader
 
 	draining context.Context // ends with Drain
 	drain    context.CancelFunc
@@ -91,8 +93,13 @@ func New(cfg Config) (*Handler, error) {
 		Now: h.access.Clock.Now,
 	}
 	h.links = newLinks(h)
-	h.routes = h.router(h.newGroups(&cfg).routes())
+	groups := h.newGroups(&cfg)
+	h.routes = h.router(groups.routes())
 	h.orderTreeWrites()
+	h.rollouts = &unattended.Leader{
+		Node: node, Name: h.name, Now: h.access.Clock.Now, Submitter: h.submitter, Log: cfg.Logger.Named("rollouts"),
+		Status: groups.keys.RolloutStatus, PlanAbort: keys.PlanAbort,
+	}
 	return h, nil
 }
 
@@ -176,6 +183,10 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	h.serve(w, &c, e)
 }
+
+// ContinueRollouts finishes or undoes the rollouts of apply --unattended whose pipeline is gone, whenever the node
+// leads. It returns after Drain. Call it at most once.
+func (h *Handler) ContinueRollouts() { h.rollouts.Run(h.draining) }
 
 // Drain ends all watches, long polls and waits for locks, also new ones. It sends all delayed refusals, and
 // links accept no more calls. Call it before the server shuts down, because the server waits for its requests.

@@ -29,11 +29,13 @@ type shop struct {
 	broken   map[string]bool
 }
 
-func inShop(t *testing.T, test func(*shop)) {
+func inShop(t *testing.T, test func(*shop)) { inShopWith(t, 1, test) }
+
+func inShopWith(t *testing.T, nodes int, test func(*shop), changes ...func(*server.Options)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		dir, admin := t.TempDir(), wire.NewSecret()
-		c := newCompany(t, 1, func(o *server.Options) { o.AdminSecret = func() (wire.Secret, error) { return admin, nil } })
+		c := newCompany(t, nodes, append(changes, func(o *server.Options) { o.AdminSecret = func() (wire.Secret, error) { return admin, nil } })...)
 		adminFile, ciFile := filepath.Join(dir, "admin"), filepath.Join(dir, "ci")
 		if err := os.WriteFile(adminFile, []byte(admin.Text), 0o600); err != nil {
 			t.Fatal(err)

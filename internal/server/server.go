@@ -160,6 +160,7 @@ func Start(o Options) (_ *Server, err error) {
 		go func() { s.served <- s.admin.Serve(socket) }()
 	}
 	protected.warn(s.log)
+	go s.handler.ContinueRollouts()
 	go s.reportLoopbackNames(o)
 	go admin.checkFile(s.Node, s.log)
 	if cfg.Insecure {

@@ -1,7 +1,11 @@
 // Package version holds the number of the release that this source is, or will become.
 package version
 
-import "strings"
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
 
 // Number is the version of the binary, the packages and the clients. The manifests and the clients
 // for Python and JavaScript have to repeat it, and a test names each file that differs.
@@ -20,4 +24,15 @@ func OfNode(build string, knownLevel uint64) string {
 		return "0.3.0"
 	}
 	return build
+}
+
+// IsBefore reports whether a result of OfNode is older than a release such as "0.11". It is false if that is not known.
+func IsBefore(node, release string) bool {
+	parse := func(text string) (number [2]int, ok bool) {
+		_, err := fmt.Sscanf(strings.TrimPrefix(text, "v"), "%d.%d", &number[0], &number[1])
+		return number, err == nil && number != [2]int{}
+	}
+	have, isKnown := parse(node)
+	want, _ := parse(release)
+	return isKnown && slices.Compare(have[:], want[:]) < 0
 }

@@ -27,7 +27,7 @@ func imports() map[string][]string {
 		},
 		"cmd/fencekv/internal/migrate": {"cluster", "cluster/storage", "fsm", "snapshot", "internal/sys/datadir", "internal/sys/durable", "internal/state/epoch", "internal/state/format1", "internal/ops/local", "internal/sys/randomid", "internal/sys/platform"},
 
-		"httpapi":            {"internal/text/jsonerror", "internal/sys/worker", "cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/text/accessjson", "internal/state/accessinput", "internal/state/briefid", "internal/compat", "internal/text/document", "internal/sys/envproxy", "internal/state/history", "internal/state/jobs", "internal/sys/randomid", "internal/sys/memory", "internal/state/rollouts", "internal/state/storeid", "internal/trouble", "internal/text/shell"},
+		"httpapi":            {"internal/text/jsonerror", "internal/sys/worker", "cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/text/accessjson", "internal/state/accessinput", "internal/state/briefid", "internal/compat", "internal/text/document", "internal/sys/envproxy", "internal/state/history", "internal/state/jobs", "internal/sys/randomid", "internal/sys/memory", "internal/state/rollouts", "internal/state/steering", "internal/state/storeid", "internal/trouble", "internal/text/shell"},
 		"terraform":          {"fsm", "schema", "httpapi/wire", "internal/sys/randomid", "internal/text/shell"},
 		"console":            {"clients/javascript"},
 		"clients/javascript": {},
@@ -89,7 +89,7 @@ func imports() map[string][]string {
 		"internal/sys/randomid":        {},
 		"internal/text/redact":         {},
 		"internal/text/shell":          {},
-		"internal/state/rollouts":      {"fsm", "httpapi/wire", "internal/state/history"},
+		"internal/state/rollouts":      {"fsm", "httpapi/wire", "internal/state/history", "internal/version"},
 		"internal/state/steering":      {"httpapi/wire", "internal/state/rollouts"},
 		"internal/server":              {"cluster", "fsm", "httpapi", "httpapi/wire", "internal/certs", "internal/sys/coalesce", "internal/sys/durable", "internal/sys/socket", "internal/text/textfile", "internal/sys/platform", "internal/trouble", "internal/text/shell"},
 		"internal/text/yamlfile":       {"internal/compat", "internal/text/textfile"},

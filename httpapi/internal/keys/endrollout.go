@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
@@ -39,6 +40,10 @@ func (h *Handlers) endRollout(w http.ResponseWriter, c *call.Call, abort bool) e
 		return PlanAbort(state, e.prefix, r)
 	}
 	state, _, err := h.States.Read(w, c)
+	if err == nil && e.mayMeetLeader(state) {
+		e.displaceLeader(c.Context())
+		state, _, err = h.States.Read(w, c)
+	}
 	if err != nil {
 		return err
 	}
@@ -90,6 +95,29 @@ func (e *ending) run(ctx context.Context, state *fsm.State) (d fsm.Decision, err
 		return d, problem.WithOutcome(err)
 	}
 	return d, nil
+}
+
+// mayMeetLeader reports whether the request would end a rollout whose record the leader may write at any moment.
+func (e *ending) mayMeetLeader(state *fsm.State) bool {
+	r := rollouts.Read(state, e.prefix)
+	if r == nil || r.Unattended == nil || rollouts.HeldLock(state, e.prefix, e.token) != "" {
+		return false
+	}
+	return cmp.Or(e.checkRights(state, ""), e.checkRollout(state, r, "")) == nil
+}
+
+// displaceLeader takes the lock of the prefix for a moment, so that the leader gives way. It waits for a write that
+// the leader has begun. Any other failure repeats in the next step, which reports it.
+func (e *ending) displaceLeader(ctx context.Context) {
+	const wait, pause = 3 * time.Second, 20 * time.Millisecond
+	nothing := func(context.Context, uint64) (fsm.Decision, error) { return fsm.Decision{}, nil }
+	for began := time.Now(); ctx.Err() == nil && time.Since(began) < wait; time.Sleep(pause) {
+		d, _ := e.actor.WithLock(ctx, e.briefLock(), nothing)
+		isLeaders := d.Holder == rollouts.NodeHolder || d.Holder == rollouts.AbortHolder
+		if d.Code != fsm.LockHeld || !isLeaders {
+			return
+		}
+	}
 }
 
 func (e *ending) readRequest(w http.ResponseWriter, c *call.Call) (err error) {
@@ -217,12 +245,16 @@ func (e *ending) decide(ctx context.Context, txn *fsm.Txn, lock string) (d fsm.D
 	return d, nil
 }
 
-func (e *ending) commitUnderLock(ctx context.Context, txn *fsm.Txn) (fsm.Decision, error) {
+func (e *ending) briefLock() store.BriefLock {
 	lock := store.BriefLock{Resource: e.prefix, Holder: "rollout accept", Reason: e.request.Reason}
 	if e.abort {
 		lock.Holder = rollouts.AbortHolder
 	}
-	d, err := e.actor.WithLock(ctx, lock, func(ctx context.Context, token uint64) (fsm.Decision, error) { return e.commit(ctx, txn, token) })
+	return lock
+}
+
+func (e *ending) commitUnderLock(ctx context.Context, txn *fsm.Txn) (fsm.Decision, error) {
+	d, err := e.actor.WithLock(ctx, e.briefLock(), func(ctx context.Context, token uint64) (fsm.Decision, error) { return e.commit(ctx, txn, token) })
 	d.RequestID = e.request.ID // also if the lock was refused
 	return d, err
 }

@@ -30,11 +30,7 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 	if err != nil {
 		return err
 	}
-	mayRead := func(key string) bool { return state.Allows(c.Who, fsm.RightRead, key) }
-	status := rollouts.Query{
-		Prefix: prefix, MayRead: mayRead, Limit: limit, Stages: stages, Now: h.Access.Clock.Now(),
-		Index: &h.reports, Written: writtenReports(c.Context(), h.Watches.Node),
-	}.Status(state)
+	status := h.RolloutStatus(c.Context(), state, c.Who, rollouts.Query{Prefix: prefix, Limit: limit, Stages: stages})
 	list := call.JsonList{Call: c}
 	for _, consumer := range status.Consumers {
 		if err := list.Add(consumer); err != nil {
@@ -50,6 +46,13 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 	}
 	list.Send(w, status)
 	return nil
+}
+
+// RolloutStatus answers a query for a principal. It adds the rights, the time and the node's index to the query.
+func (h *Handlers) RolloutStatus(ctx context.Context, state *fsm.State, who fsm.Who, q rollouts.Query) *wire.RolloutStatus {
+	q.MayRead = func(key string) bool { return state.Allows(who, fsm.RightRead, key) }
+	q.Now, q.Index, q.Written = h.Access.Clock.Now(), &h.reports, writtenReports(ctx, h.Watches.Node)
+	return q.Status(state)
 }
 
 // maxIndexedRevisions is how many events a node keeps. To find older ones costs more than a walk over the reports.
@@ -84,7 +87,7 @@ func (h *Handlers) ListRollouts(w http.ResponseWriter, c *call.Call) error {
 	}
 	mayRead := func(key string) bool { return state.Allows(c.Who, fsm.RightRead, key) }
 	var stuck, others []*wire.Rollout
-	for r := range rollouts.All(state, mayRead) {
+	for r := range rollouts.All(state, h.Access.Clock.Now(), mayRead) {
 		if !mayRead(rollouts.RecordKey(r.Prefix)) {
 			r.Failure = ""
 		}

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"net/http"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
@@ -23,6 +24,17 @@ type Actor struct {
 
 // ActorOf returns the caller of c.
 func (h *Submitter) ActorOf(c *call.Call) *Actor { return &Actor{Who: c.Who, submitter: h, audited: c} }
+
+// ActorFor returns a principal for whom the node works on a prefix without a request. Its lines in the audit log have
+// no method, route or address.
+func (h *Submitter) ActorFor(who fsm.Who, prefix string) *Actor {
+	return h.ActorOf(&call.Call{Request: new(http.Request), Who: who, Arg: prefix})
+}
+
+// Audit adds a line to the audit log. revision is 0 if the store may not have changed.
+func (a *Actor) Audit(code fsm.Code, revision uint64) {
+	a.submitter.answers.Audit.AddChange(a.audited, code, revision)
+}
 
 // Decide has the store decide on a command.
 func (a *Actor) Decide(ctx context.Context, command *fsm.Command) (fsm.Decision, error) {

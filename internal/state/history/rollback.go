@@ -28,6 +28,9 @@ func IsRollback(v *fsm.Value) bool {
 	return v.Origin == fsm.OriginRollback || v.Origin == fsm.OriginUnknown && (strings.HasPrefix(v.Reason, rollbackReason) || strings.HasPrefix(v.Reason, revertReason))
 }
 
+// KeyRollbackReason begins the reason with which the command line brings back a version of one key.
+const KeyRollbackReason = "rollback to v"
+
 // LastChange returns the revision of the newest change of a tree, or 0.
 func LastChange(s *fsm.State, prefix string) uint64 {
 	last := uint64(0)

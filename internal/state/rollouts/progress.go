@@ -93,6 +93,7 @@ func (sc *scope) findProgress(all []judged) *wire.StageProgress {
 	} else {
 		sc.fillStage(p, places, cohorts)
 	}
+	p.HoldsOnlySick = sc.holdsOnlySick(p, cohorts)
 	if p.Untested && !sc.rollout.KnowsUnrelated { // that pipeline would open the next stage
 		p.Failure = "the consumers that had the change have failed"
 	}

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"iter"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/fencekv/fencekv/fsm"
@@ -26,6 +27,8 @@ type Live struct {
 	Author string // who has run the pipeline
 	Person wire.Person
 	Value  *fsm.Value // that holds the Record
+
+	ContinuedBy string // as in wire.Rollout
 }
 
 // Ender returns how the record names somebody else who ends the rollout.
@@ -45,13 +48,13 @@ func PipelineLock(prefix string, token uint64) string {
 }
 
 // All yields the latest rollout of each prefix for which wanted is true.
-func All(s *fsm.State, wanted func(prefix string) bool) iter.Seq[*wire.Rollout] {
+func All(s *fsm.State, now time.Time, wanted func(prefix string) bool) iter.Seq[*wire.Rollout] {
 	return func(yield func(*wire.Rollout) bool) {
 		for prefix := range recorded(s, "") {
 			if !wanted(prefix) {
 				continue
 			}
-			if r := latest(s, prefix); r != nil && !yield(r) {
+			if r := describeLatest(s, prefix, now); r != nil && !yield(r) {
 				return
 			}
 		}
@@ -70,14 +73,18 @@ func recorded(s *fsm.State, under string) iter.Seq[string] {
 	}
 }
 
-// CountStuck returns how many rollouts are stuck.
-func CountStuck(s *fsm.State) (n int) {
-	for r := range All(s, func(string) bool { return true }) {
-		if r.Phase == wire.PhaseStuck {
-			n++
+// CountStuck returns how many rollouts are stuck. Those that a node continues count apart.
+func CountStuck(s *fsm.State) (abandoned, continued int) {
+	for prefix := range recorded(s, "") {
+		switch r := Read(s, prefix); {
+		case r == nil || r.Phase != wire.PhaseStuck:
+		case r.ContinuedBy != "":
+			continued++
+		default:
+			abandoned++
 		}
 	}
-	return n
+	return abandoned, continued
 }
 
 // IsUndo reports whether a rollback to a revision undoes an unfinished rollout of the prefix.
@@ -98,9 +105,20 @@ func RecordsUndo(txn *fsm.Txn) bool {
 	return false
 }
 
-// latest returns the latest rollout of a prefix, or nil.
-func latest(s *fsm.State, prefix string) *wire.Rollout {
+// describeLatest is like latest, and adds what the leader will do.
+func describeLatest(s *fsm.State, prefix string, now time.Time) *wire.Rollout {
 	r := Read(s, prefix)
+	described := r.describe(prefix)
+	if r != nil {
+		r.describeUnattended(described, s, now)
+	}
+	return described
+}
+
+// latest returns the latest rollout of a prefix, or nil.
+func latest(s *fsm.State, prefix string) *wire.Rollout { return Read(s, prefix).describe(prefix) }
+
+func (r *Live) describe(prefix string) *wire.Rollout {
 	if r == nil {
 		return nil
 	}
@@ -110,6 +128,7 @@ func latest(s *fsm.State, prefix string) *wire.Rollout {
 		Revision: r.Revision, Previous: r.Previous, Changes: r.Changes,
 		Reason: oneLine(r.Reason, maxReason), Failure: oneLine(r.Failure, maxReason), At: wire.FormatTime(r.Value.WallMs),
 		EndedBy: oneLine(r.EndedBy, maxName), Recorded: r.Value.Revision, Stage: r.describeStage(),
+		ContinuedBy: r.ContinuedBy, EndedByNode: r.EndedByNode && !r.IsOpen(),
 	}
 }
 
@@ -121,7 +140,7 @@ func Read(s *fsm.State, prefix string) *Live {
 	case r.isSuperseded(s, prefix):
 		r.Phase = wire.PhaseSuperseded
 	default:
-		r.Phase = wire.PhaseStuck
+		r.Phase, r.ContinuedBy = wire.PhaseStuck, r.findDriver(s, prefix)
 	}
 	return r
 }
@@ -176,7 +195,7 @@ func decodeRecord(v *fsm.Value) *records.Record {
 
 // sizeWithoutTexts returns about how much memory r takes, which may be nil.
 func sizeWithoutTexts(r *records.Record) int {
-	words := 42
+	words := 52
 	if r != nil {
 		words += 5 * len(r.Passed)
 	}

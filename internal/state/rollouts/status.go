@@ -125,7 +125,7 @@ func (r *row) rank() int {
 // summarize returns the status without its consumers and causes.
 func (sc *scope) summarize(all []judged, rows []*row) *wire.RolloutStatus {
 	c, changes := count(rows), sc.changesUnder(sc.prefix)
-	status := &wire.RolloutStatus{Prefix: sc.prefix, Rollout: latest(sc.s, sc.prefix), Revision: changes.newest, Counts: c}
+	status := &wire.RolloutStatus{Prefix: sc.prefix, Rollout: describeLatest(sc.s, sc.prefix, time.UnixMilli(sc.nowMs)), Revision: changes.newest, Counts: c}
 	switch {
 	case status.Rollout != nil && status.Rollout.Phase == wire.PhaseStuck:
 		status.State = wire.RolloutStuck

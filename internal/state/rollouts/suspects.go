@@ -175,7 +175,7 @@ func (f *Fleet) isRepeatable(x *failure) bool {
 }
 
 // compareWith compares a failure with good keys. Those prove nothing about a change that is still on trial: one
-// whose stages are not over, and for a crash or a sickness, also one that a pipeline is baking.
+// whose stages are not over, and for a crash or a sickness, also one that is being baked.
 func (f *Fleet) compareWith(x *failure, good version) *comparison {
 	layers := x.instance.service.layers
 	if f.isDiscarded(good.revision) && f.failsSinceRestore(x.instance.service) {
@@ -185,7 +185,7 @@ func (f *Fleet) compareWith(x *failure, good version) *comparison {
 	good.revision = min(good.revision, x.began.revision)
 	mayBeLate := x.crashes > 0 || x.isSickness() // a refusal follows its cause at once
 	for _, r := range f.unfinishedAround(layers...) {
-		if r.holdsBack() || mayBeLate && IsUnderWay(r.Phase) {
+		if r.holdsBack() || mayBeLate && r.isDriven() {
 			good = good.without(r.Revision)
 		}
 	}

@@ -43,6 +43,9 @@ func (sc *scope) addUntested(status *wire.RolloutStatus, all []judged) {
 	switch {
 	case now != "":
 		status.Untested = &wire.Untested{Case: now, Why: whyUntested[now]}
+		if isStuck && status.Rollout.Unattended { // the leader is about to note that in the record
+			status.Rollout.Unattended, status.Rollout.Obstacle = false, "its change is untested"
+		}
 	case isStuck && whyUntested[r.Untested] != "":
 		status.Untested = &wire.Untested{Case: r.Untested, Why: whyUntested[r.Untested], Over: len(status.SickServices) == 0}
 	}
@@ -61,7 +64,7 @@ func (sc *scope) findUntested(status *wire.RolloutStatus, all []judged) string {
 		return wire.UntestedRelapse
 	case p.Untested:
 		return caseOfFailures(status.SickServices)
-	case sc.rollout.holdsBack() || IsUnderWay(sc.rollout.Phase): // a pipeline decides how many must be healthy in the end
+	case sc.rollout.holdsBack() || sc.rollout.isDriven(): // the driver decides how many must be healthy in the end
 		return ""
 	case status.Counts.Healthy == 0 && sc.isBlocked(all):
 		return caseOfFailures(status.SickServices)

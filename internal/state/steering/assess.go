@@ -109,7 +109,7 @@ func (d *decision) findFailure() Failure {
 		return LockLost
 	case r.EndedBy != "":
 		return Ended
-	case !rollouts.IsUnderWay(r.Phase):
+	case !d.isDriver(r):
 		return LockLost
 	case isBlamed && HasReportedFailure(s):
 		return Refused
@@ -125,6 +125,14 @@ func (d *decision) findFailure() Failure {
 		return Deserted
 	}
 	return StageFailed
+}
+
+// isDriver reports whether the store takes this run for alive. While a node continues a rollout, that stays stuck.
+func (d *decision) isDriver(r *wire.Rollout) bool {
+	if d.Node != "" {
+		return r.ContinuedBy == d.Node
+	}
+	return rollouts.IsUnderWay(r.Phase)
 }
 
 // HasReportedFailure reports whether a consumer says that it fails, and the rollout is to blame.

@@ -24,10 +24,12 @@ func (d *decision) chooseEnd(failure Failure) Action {
 		return Yield
 	case d.hasBrokenService(failure):
 		return Abort
-	case d.Resumes:
+	case d.Resumes && !d.InheritsUndo:
 		return Leave
 	case failure.IsUntested() && !d.UndoesUntested:
 		return Hold
+	case d.Resumes:
+		return Abort
 	}
 	return Undo
 }
@@ -44,21 +46,27 @@ func (d *decision) noteExposed() {
 		d.exposed = map[string]bool{}
 	}
 	for _, c := range d.Status.Consumers {
-		isHeldBack := c.State == wire.ConsumerWaiting && slices.Contains(c.Held, d.Record.Revision)
-		works := c.Running != 0 && !c.Unrelated && !c.Sick
-		if isHeldBack && works {
+		if d.worksWithoutChange(c) {
 			d.exposed[serviceOf(c)] = true
 		}
 	}
 }
 
-// hasBrokenService reports whether the change is to blame for a failure in a service to which this run has spread it.
+func (d *decision) worksWithoutChange(c wire.Consumer) bool {
+	isHeldBack := c.State == wire.ConsumerWaiting && slices.Contains(c.Held, d.Record.Revision)
+	return isHeldBack && c.Running != 0 && !c.Unrelated && !c.Sick
+}
+
+// hasBrokenService reports whether the change is to blame for a failure in a service that is known to work without it.
 func (d *decision) hasBrokenService(failure Failure) bool {
 	if failure != Refused && failure != Died {
 		return false
 	}
 	return slices.ContainsFunc(d.Status.Consumers, func(c wire.Consumer) bool {
-		return fails(c) && !c.Unrelated && d.exposed[serviceOf(c)]
+		if !fails(c) || c.Unrelated {
+			return false
+		}
+		return d.exposed[serviceOf(c)] || d.comparesHeldBack() && d.passesWithoutChange(serviceOf(c))
 	})
 }
 

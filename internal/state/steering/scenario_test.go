@@ -118,6 +118,12 @@ func (r *run) start(words []string) {
 			settings.Resumes = true
 		case "take-over":
 			settings.TakesOver = true
+		case "unattended":
+			settings.Unattended, settings.TakesOver = true, true
+		case "inherits":
+			settings.Resumes, settings.InheritsUndo = true, true
+		case "node":
+			settings.Unattended, settings.Node = true, "kv1"
 		case "undoes-untested":
 			settings.UndoesUntested = true
 		case "repeat-trial":
@@ -185,9 +191,10 @@ func (r *run) status(words []string) *wire.RolloutStatus {
 			n.Refused++
 			s.State = wire.RolloutRefused
 			s.Consumers = append(s.Consumers, consumerOf(value, wire.ConsumerRefused))
-		case "held", "held-sick": // a consumer of a service waits for its stage
+		case "held", "held-sick", "held-passing": // a consumer of a service waits for its stage
 			c := consumerOf(value, wire.ConsumerWaiting)
 			c.Held, c.Running, c.Sick = []uint64{revision}, 1, name == "held-sick"
+			c.Revision, c.HasCheck = 1, name != "held"
 			s.Consumers = append(s.Consumers, c)
 		case "blocked":
 			s.Blocked = true
@@ -199,6 +206,10 @@ func (r *run) status(words []string) *wire.RolloutStatus {
 			p.Failure = "why"
 		case "stuck":
 			s.Rollout.Phase = wire.PhaseStuck
+		case "continued-by":
+			s.Rollout.Phase, s.Rollout.ContinuedBy = wire.PhaseStuck, value
+		case "only-sick":
+			p.HoldsOnlySick = true
 		case "aborted":
 			s.Rollout.Phase, s.Rollout.EndedBy = wire.PhaseRolledBack, "on-call"
 		case "bake-from":
@@ -237,6 +248,7 @@ var (
 	noteNames = map[NoteKind]string{
 		StageBegun: "stage begun", NoCanary: "no canary", NobodyHeldBack: "nobody held back", Healthy: "healthy",
 		BakeSkipped: "bake skipped", TrialRepeated: "trial repeated", Stopped: "stopped", KeepsStopping: "keeps stopping",
+		StagesSkipped: "stages skipped",
 	}
 )
 

@@ -1,4 +1,4 @@
-// Package steering decides what a pipeline does next. It does no I/O, reads no clock and has no words for people.
+// Package steering decides what a pipeline does next. It does no I/O and reads no clock.
 //
 // Its caller writes the change, calls Start, and then repeats until a step ends the rollout:
 //
@@ -29,6 +29,10 @@ type Settings struct {
 	Resumes        bool // the run has written no keys, so it has nothing to write back
 	TakesOver      bool // if it resumes, it may abort the rollout
 	UndoesUntested bool // as releases before 0.6.0 did
+
+	Unattended   bool   // nobody watches the run, so it does what on-call would
+	InheritsUndo bool   // it resumes in place of the leader, so it aborts where the first run would have undone
+	Node         string // that continues a stuck rollout; empty for a pipeline
 }
 
 // Activity is what the pipeline waits for.
@@ -98,6 +102,9 @@ func (s *State) NeedsProgress() bool {
 
 // NeedsAllConsumers reports whether the next status should list as many consumers as it can, and not only the worst.
 func (s *State) NeedsAllConsumers() bool {
+	if s.Activity != Undoing && s.comparesHeldBack() {
+		return true
+	}
 	switch s.Activity {
 	case Filling:
 		return s.mayAbort() && s.HoldsBack()
@@ -174,6 +181,9 @@ func (d *decision) completeLastStep() {
 
 // advance is for a status in which the activity has reached its goal.
 func (d *decision) advance() Step {
+	if d.Activity != Undoing && d.mayEndStages() {
+		return d.endStages()
+	}
 	switch d.Activity {
 	case Filling:
 		return d.afterFilling()

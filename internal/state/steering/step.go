@@ -35,6 +35,9 @@ const (
 // Awaits reports whether the pipeline waits for consumers, or for the cluster.
 func (s Step) Awaits() bool { return s.Action == Wait || s.Action == Admit || s.Action == Save }
 
+// Stores reports whether the step stores the record, and the rollout continues.
+func (s Step) Stores() bool { return s.Action == Admit || s.Action == Save || s.Action == Bake }
+
 // IsEnd reports whether the step ends the rollout, or its undo.
 func (s Step) IsEnd() bool { return s.Action >= Undo }
 
@@ -80,6 +83,7 @@ const (
 	TrialRepeated                  // the first consumer has ended without reporting a failure
 	Stopped                        // the stage waits for another process of a service
 	KeepsStopping                  // that one has stopped too
+	StagesSkipped                  // the stages have held back only sick consumers, which the change cures
 )
 
 // Stop is about a service whose processes stop before the bake is over.

@@ -28,7 +28,7 @@ import (
 const exitDifferent = cli.ExitStatus(8)
 
 // planFlags are the flags of diff that only mean something for a plan.
-var planFlags = slices.Concat([]string{"out", "mode", rollout.TakeOverFlag}, plans.ExceptionFlags, plans.MakingFlags)
+var planFlags = slices.Concat([]string{"out", "mode", rollout.TakeOverFlag, rollout.UnattendedFlag}, plans.ExceptionFlags, plans.MakingFlags)
 
 // diffFlags are the flags of diff.
 type diffFlags struct {
@@ -120,7 +120,7 @@ func diff(a *cli.App, cmd *cobra.Command, args []string, f *diffFlags) ([]tree.C
 	case cmd.Flags().Changed("leased"):
 		return nil, errors.New("--leased is for trees in the store\nGive PREFIX/@REVISION or two prefixes, or leave it out")
 	case version != "" && !isCopy && (len(args) == 1 || !strings.HasSuffix(args[1], "/")):
-		if err := cli.RefuseFlags(cmd, "versions of a key", "out", "mode", "override", "expand-overrides", "exclude", plans.ReplaceHotfixFlag, treefile.AcceptFlag, rollout.TakeOverFlag); err != nil {
+		if err := cli.RefuseFlags(cmd, "versions of a key", "out", "mode", "override", "expand-overrides", "exclude", plans.ReplaceHotfixFlag, treefile.AcceptFlag, rollout.TakeOverFlag, rollout.UnattendedFlag); err != nil {
 			return nil, err
 		}
 		return diffVersions(cmd.Context(), a, c.Client, args, f.Revisions)

@@ -15,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/history"
 	"github.com/fencekv/fencekv/internal/text/document"
 )
 
@@ -109,7 +110,7 @@ value is no longer kept, or if the tree changes meanwhile.`,
 			} else if h.Deleted {
 				expected = 0
 			}
-			f.Reason = strings.TrimSuffix(fmt.Sprintf("rollback to v%d: %s", to.Version, f.Reason), ": ")
+			f.Reason = strings.TrimSuffix(fmt.Sprintf("%s%d: %s", history.KeyRollbackReason, to.Version, f.Reason), ": ")
 			f.Summary = func(w wire.Written) term.Sheet {
 				return term.Sheet{Head: []string{"key", "version", "rolled back to"}, Rows: [][]string{{key, cli.VersionName(w.Version), cli.VersionName(to.Version)}}}
 			}

@@ -31,7 +31,11 @@ A stuck rollout that holds consumers back refuses a new change. With
 --take-over, apply aborts that rollout, and rolls out the whole tree of its
 plan. With the same change, it resumes the rollout, and aborts it if a healthy
 consumer then fails. It never takes over a running rollout. Without --wait, it
-waits 20s for the lock.`
+waits 20s for the lock.
+
+--unattended is for a job that nobody watches, and includes --take-over. If the
+job is killed, the leader finishes or undoes its rollout, so a failed job can
+have a live change. Stages that keep only sick consumers from a cure end early.`
 
 // Flags are the flags of apply --rollout.
 type Flags struct {
@@ -45,6 +49,8 @@ type Flags struct {
 	insists   bool // --min-consumers was given
 	takesOver bool
 
+	unattended bool // includes takesOver
+
 	flags  *pflag.FlagSet
 	target string // as advice calls it; empty if there are only flags
 }
@@ -56,7 +62,7 @@ func (r *Flags) DefineCheck(cmd *cobra.Command) {
 	cli.Protects(flags, "check", "no command checks the rollout")
 }
 
-// Define adds the StrategyFlags and TakeOverFlag to cmd.
+// Define adds the StrategyFlags, TakeOverFlag and UnattendedFlag to cmd.
 func (r *Flags) Define(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	r.flags = flags
@@ -67,11 +73,13 @@ func (r *Flags) Define(cmd *cobra.Command) {
 	flags.DurationVar(&r.timeout, "rollout-timeout", 10*time.Minute, "undo the change if no further consumer becomes healthy for this time")
 	flags.IntVar(&r.consumers, "min-consumers", 1, "with --rollout, the `number` of consumers that must report")
 	flags.BoolVar(&r.takesOver, TakeOverFlag, false, "abort a stuck rollout of the prefix if the change is new, or if resuming it breaks a healthy consumer")
+	flags.BoolVar(&r.unattended, UnattendedFlag, false, "like --take-over, and let the leader finish or undo the rollout if this command dies")
 }
 
 // Complete checks the flags after they are parsed, and after Adopt.
 func (r *Flags) Complete(cmd *cobra.Command) error {
 	r.insists = r.insists || r.flags.Changed("min-consumers")
+	r.takesOver = r.takesOver || r.unattended
 	switch {
 	case !r.On && r.HasTarget() && r.flags.Changed("rollout"): // --rollout=false drops all other settings
 		return r.CheckValues()
@@ -80,7 +88,7 @@ func (r *Flags) Complete(cmd *cobra.Command) error {
 	case !r.On && r.flags.Changed("repeat-trial"):
 		return errors.New("--repeat-trial does not work without --rollout\nAdd --rollout")
 	case !r.On && !r.HasTarget() && r.takesOver: // a job may pass it to all its targets
-		return errors.New("--take-over does not work without --rollout\nAdd --rollout")
+		return fmt.Errorf("%s does not work without --rollout\nAdd --rollout", r.nameTakeOver())
 	case !r.On:
 		return cli.RefuseFlags(cmd, "an apply without --rollout", "bake", "check", "rollout-timeout", "min-consumers")
 	case r.check != "":

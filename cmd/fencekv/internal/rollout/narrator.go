@@ -127,6 +127,8 @@ func (n *narrator) tellNote(ctx context.Context, note steering.Note, s *wire.Rol
 		n.describeAudience(ctx, s)
 	case steering.BakeSkipped:
 		fmt.Fprintf(n.app.Stderr, "%s. This stage adds no instance, so it needs no bake\n", n.describeForScreen(s))
+	case steering.StagesSkipped:
+		fmt.Fprintln(n.app.Stderr, "the change has cured its canaries, and all other instances stay sick without it, so they get it now")
 	case steering.TrialRepeated:
 		n.announceRepeat(ctx, s.Stages.Trials)
 	case steering.Stopped:

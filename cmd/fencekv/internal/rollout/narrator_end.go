@@ -90,11 +90,15 @@ func (n *narrator) adviseUnchanged(ctx context.Context) string {
 // explainYield says who has ended the rollout, and returns how the command exits.
 func (n *narrator) explainYield(ended *wire.Rollout) error {
 	by := term.Printable(ended.EndedBy)
-	if ended.Phase == wire.PhaseDone {
+	switch {
+	case ended.Phase == wire.PhaseDone && ended.EndedByNode:
+		fmt.Fprintf(n.app.Stderr, "rolled out: %s has continued the rollout, and finished it\n", by)
+		return nil
+	case ended.Phase == wire.PhaseDone:
 		fmt.Fprintf(n.app.Stderr, "rolled out: %s has accepted the change\n", by)
 		return nil
 	}
-	n.printFailure("the rollout was aborted by "+by, errors.New(ended.Failure))
+	n.printFailure("the rollout was "+cmp.Or(term.Mark(ended.EndedByNode, "undone"), "aborted")+" by "+by, errors.New(ended.Failure))
 	if ended.Previous != 0 {
 		fmt.Fprintln(n.app.Stderr, "the old values are back in the store")
 	}

@@ -33,6 +33,8 @@ type setup struct {
 	prefix  string
 	changes []tree.Change // empty if the run only watches
 	isSaved bool          // the plan comes from a file
+
+	inherits bool // see inheritsRollout
 }
 
 // pipeline performs the steps of a rollout. Package steering chooses them, and the narrator puts them into words.
@@ -78,6 +80,7 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 	p.recorder.recorded = true
 	state, step := steering.Start(p.settings(), record, time.Now())
 	p.narrator.begin(alive.Context(), state, ready.status)
+	p.narrator.warnOfObstacles(alive.Context())
 	return p.end(ctx, p.steer(alive.Context(), turn{state: state, step: step}))
 }
 
@@ -85,6 +88,7 @@ func (s *setup) settings() steering.Settings {
 	return steering.Settings{
 		Bake: s.bake, Timeout: s.timeout, MinConsumers: int64(s.consumers), HasCheck: s.check != "",
 		SkipsIdleBakes: s.HasTarget(), Resumes: len(s.changes) == 0, TakesOver: s.takesOver, UndoesUntested: compat.UntestedRollouts.On(),
+		Unattended: s.unattended, InheritsUndo: s.inherits,
 	}
 }
 
@@ -157,6 +161,10 @@ func (p *pipeline) end(ctx context.Context, t turn) error {
 	case p.recorder.noticeEnd(ctx): // that is the real reason for the failure
 	case action == steering.Undo:
 		exit = p.undo(ctx, t)
+	case action == steering.Abort && p.isOvertaken(ctx, t):
+		p.narrator.announceFailure(t)
+		cli.Notef(p.app, "nothing was undone, because somebody else may have taken over %s\n", term.Printable(p.prefix))
+		p.narrator.warnOfLeader(ctx, errLockLost)
 	case action == steering.Abort:
 		p.narrator.announceFailure(t)
 		p.narrator.noteConsumers(ctx)
@@ -203,6 +211,7 @@ func (p *pipeline) undo(ctx context.Context, t turn) error {
 	p.narrator.noteConsumers(ctx)
 	if err := p.recorder.writeBack(ctx, &record, p.backup); err != nil {
 		p.narrator.explainFailedUndo(err)
+		p.narrator.warnOfLeader(ctx, err)
 		return err
 	}
 	return p.awaitOldValues(ctx, t)

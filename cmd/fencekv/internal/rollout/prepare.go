@@ -79,8 +79,11 @@ func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 		return err
 	}
 	p.status = &s
-	if p.way, err = p.chooseWay(ctx, &s); err != nil {
-		return err
+	p.inherits = p.inheritsRollout(&s)
+	if !p.inherits { // a first run would get no second trial either
+		if p.way, err = p.chooseWay(ctx, &s); err != nil {
+			return err
+		}
 	}
 	isSilent := !p.dry && p.app.Flags.Output == cli.AsJSON // a refusal must be all that stderr has
 	if !isSilent && !p.isRehearsal() {
@@ -109,6 +112,9 @@ func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 	}
 	if err := p.prepareStages(ctx, &s); err != nil {
 		return err
+	}
+	if p.entrusts() {
+		p.record.Entrust(p.settings().Stored())
 	}
 	if len(p.changes) > 0 {
 		return p.checkUndo(ctx, plan)
@@ -239,7 +245,7 @@ func (p *preparation) prepareTrials(ctx context.Context) error {
 func (p *preparation) prepareStages(ctx context.Context, s *wire.RolloutStatus) error {
 	continues := len(p.changes) == 0 && s.State == wire.RolloutStuck && s.Rollout.Stage != nil && p.way == ordinary
 	switch {
-	case continues && (s.HeldBy == "" || len(p.stages) > 0), continues && p.takesOver && isStuckInStages(s):
+	case p.inherits, continues && (s.HeldBy == "" || len(p.stages) > 0), continues && p.takesOver && isStuckInStages(s):
 		return p.continueStages(ctx)
 	case s.HeldBy != "" && p.way != abortFirst:
 		err := fmt.Errorf("the rollout of %s has stages left, so some consumers don't have its change. Nothing was changed\n"+

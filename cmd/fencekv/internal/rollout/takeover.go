@@ -27,11 +27,8 @@ import (
 // TakeOverFlag is no setting of a target, because it says what a job may do to the rollouts of others.
 const TakeOverFlag = "take-over"
 
-// Reasons for the history of the keys. More callers may read that than the reasons of consumers.
-const (
-	takenOverReason = "a new change has taken it over"
-	failedReason    = "a consumer has failed with the change"
-)
+// takenOverReason is for the history of the keys.
+const takenOverReason = "a new change has taken it over"
 
 // abortWait is how long an abort waits for the lock. Another apply may hold that while it looks at the rollout.
 const abortWait = 5 * time.Second
@@ -67,7 +64,7 @@ func (r *Flags) CompleteTakeOver(a *cli.App, f *plans.Flags) error {
 		return nil
 	}
 	if a.Flags.Token != 0 {
-		return errors.New("--take-over does not go with a fencing token, because an abort needs the lock of the prefix to be free\n" +
+		return errors.New(r.nameTakeOver() + " does not go with a fencing token, because an abort needs the lock of the prefix to be free\n" +
 			"Run apply outside fencekv lock, and without --fence-token")
 	}
 	if !r.flags.Changed("wait") { // the lock of a job that was just killed must expire first
@@ -178,9 +175,10 @@ func (s *setup) awaitRevert(ctx context.Context, plan *plans.Plan) error {
 func (p *pipeline) abortFailed(ctx context.Context, t turn) error {
 	record := t.state.Record
 	always := func() error { return nil } // like an undo, this is right even if a newer run has started
-	if err := p.abort(context.WithoutCancel(ctx), record.Token, failedReason, client.NewRequestID(), always); err != nil {
+	if err := p.abort(context.WithoutCancel(ctx), record.Token, t.step.Failure.Reason(), client.NewRequestID(), always); err != nil {
 		if _, isExplained := errors.AsType[*trees.OutdatedError](err); !isExplained {
 			p.narrator.explainFailedUndo(err)
+			p.narrator.warnOfLeader(ctx, err)
 		}
 		return err
 	}

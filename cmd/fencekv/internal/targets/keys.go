@@ -27,7 +27,7 @@ var keys = slices.Concat(
 	treefile.ParsingFlags, rollout.StrategyFlags)
 
 // onlyFlags are the flags that people may expect in a target.
-var onlyFlags = append([]string{"addr", "context", "auth-token-file", "cacert", "check", "no-lock", "reason", rollout.TakeOverFlag, "wait", "yes"}, plans.ExceptionFlags...)
+var onlyFlags = append([]string{"addr", "context", "auth-token-file", "cacert", "check", "no-lock", "reason", rollout.TakeOverFlag, rollout.UnattendedFlag, "wait", "yes"}, plans.ExceptionFlags...)
 
 var defaultStrategy = plans.Strategy{"rollout": "true", "stages": "each,25%", "bake": "1m", "repeat-trial": "true"}
 

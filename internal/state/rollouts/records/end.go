@@ -3,11 +3,15 @@ package records
 import "github.com/fencekv/fencekv/httpapi/wire"
 
 // Finish is the pipeline's own end of a rollout that has succeeded.
-func (r *Record) Finish() { r.Phase, r.Passed = wire.PhaseDone, nil }
+func (r *Record) Finish() {
+	r.end(wire.PhaseDone)
+	r.Passed = nil
+}
 
 // Undo is the pipeline's own end of a rollout that has failed. Store it together with the old values.
 func (r *Record) Undo(failure string) {
-	r.Phase, r.Failure = wire.PhaseRolledBack, failure
+	r.end(wire.PhaseRolledBack)
+	r.Failure = failure
 	r.Passed = nil // no space was set aside for these, or for successors
 	r.dropSuccessors()
 }
@@ -24,17 +28,20 @@ type Ender struct {
 
 // Accept keeps the change. A running pipeline yields to it.
 func (r *Record) Accept(by Ender) {
-	r.Phase = wire.PhaseDone
+	r.end(wire.PhaseDone)
 	r.sign(by)
 }
 
 // Abort takes the change back. A running pipeline yields to it. Store it together with the old values.
 func (r *Record) Abort(by Ender, reason string) {
-	r.Phase, r.Failure = wire.PhaseRolledBack, reason
+	r.end(wire.PhaseRolledBack)
+	r.Failure = reason
 	r.sign(by)
 }
 
 func (r *Record) sign(by Ender) { r.EndedBy, r.Author, r.Person = by.Name, by.Author, by.Person }
 
 // AcceptUnderLock keeps the change of a stuck rollout. Its caller has the lock, so no pipeline is left to yield.
-func (r *Record) AcceptUnderLock() { r.Phase = wire.PhaseDone }
+func (r *Record) AcceptUnderLock() { r.end(wire.PhaseDone) }
+
+func (r *Record) end(phase string) { r.Phase, r.Unattended, r.Left = phase, nil, "" }

@@ -49,6 +49,11 @@ type Record struct {
 	Untested string `json:"untested,omitempty"`
 
 	Stages *Stages `json:"stages,omitempty"` // nil if all consumers get the change at once
+
+	// Releases before 0.11.0 ignore these, see unattended.go.
+	Unattended  *Settings `json:"unattended,omitempty"`
+	Left        string    `json:"left,omitempty"`
+	EndedByNode bool      `json:"endedByNode,omitempty"`
 }
 
 // Encode returns the value to store.
@@ -96,4 +101,4 @@ func (r *Record) NotePassed(s wire.Survivors) bool {
 }
 
 // StopUntested notes that the pipeline stops without an undo. why is a wire.Untested.Case.
-func (r *Record) StopUntested(why string) { r.Untested = why }
+func (r *Record) StopUntested(why string) { r.Untested, r.Unattended = why, nil }

@@ -106,3 +106,9 @@ func (r *Record) OpenNextStage(p *wire.StageProgress, revision uint64) {
 		st.Places += p.Vacant
 	}
 }
+
+// OpenLastStage is like OpenNextStage, and skips the stages in between.
+func (r *Record) OpenLastStage(p *wire.StageProgress, revision uint64) {
+	r.Stages.Number = int64(len(r.Stages.Sizes))
+	r.OpenNextStage(p, revision)
+}

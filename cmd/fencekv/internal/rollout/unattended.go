@@ -1,0 +1,90 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/steering"
+)
+
+// UnattendedFlag is no setting of a target either, because it says who watches the job.
+const UnattendedFlag = "unattended"
+
+// inheritsRollout reports whether the run resumes a rollout that the leader would continue. It takes the leader's
+// place, so it must also take over the duty to undo.
+func (s *setup) inheritsRollout(now *wire.RolloutStatus) bool {
+	return s.unattended && len(s.changes) == 0 && now.State == wire.RolloutStuck && now.Rollout.Unattended
+}
+
+// entrusts reports whether the record gets the settings with which the leader continues the run.
+func (s *setup) entrusts() bool { return s.inherits || s.unattended && len(s.changes) > 0 }
+
+// warnOfObstacles says so if the leader would not bring the rollout to its end. The store must have the record.
+func (n *narrator) warnOfObstacles(ctx context.Context) {
+	warn := func(why string) {
+		cli.Notef(n.app, "warning: if this job dies, its rollout may stay stuck, because %s\n", why)
+	}
+	if !n.unattended {
+		return
+	}
+	if !n.entrusts() {
+		warn("the leader would not have continued it before this run either")
+		return
+	}
+	if n.check != "" {
+		warn("the leader can't run --check")
+	}
+	s, err := trees.ReadRollout(ctx, n.client, n.prefix, 1)
+	if err != nil || !trees.IsUnderWay(s.Rollout) { // the next status shows the same to steering
+		return
+	}
+	switch r := s.Rollout; {
+	case r.Obstacle != "":
+		warn(term.Printable(r.Obstacle))
+	case !r.Unattended, r.OlderNodes:
+		warn("some nodes run a fencekv before 0.11.0")
+	}
+}
+
+// warnOfLeader follows an undo that has failed with err. The change may then spread, although the job has failed.
+func (n *narrator) warnOfLeader(ctx context.Context, err error) {
+	if !n.entrusts() || errors.Is(err, errEnded) {
+		return
+	}
+	if !isOutage(err) && n.readEntrusted(ctx) == nil {
+		return
+	}
+	cli.Notef(n.app, "warning: with --unattended, the leader continues this rollout, and may give the change to all\nTo prevent that: %s\n",
+		trees.EndCommand("abort", n.prefix, n.state.Record.Revision))
+}
+
+// readEntrusted returns the rollout of this run if the leader would continue it, or else nil.
+func (n *narrator) readEntrusted(ctx context.Context) *wire.Rollout {
+	s, err := trees.ReadRollout(context.WithoutCancel(ctx), n.client, n.prefix, 1)
+	if r := s.Rollout; err == nil && r != nil && r.Token == n.state.Record.Token && r.Unattended {
+		return r
+	}
+	return nil
+}
+
+// isOvertaken reports whether a resumed run has lost its lock to somebody else. The store would refuse the undo of a
+// first run then, but not an abort.
+func (p *pipeline) isOvertaken(ctx context.Context, t turn) bool {
+	if t.step.Failure != steering.LockLost && !errors.Is(t.err, errLockLost) {
+		return false
+	}
+	r := p.narrator.readEntrusted(ctx)
+	return r == nil || r.ContinuedBy != ""
+}
+
+// nameTakeOver returns the flag that has asked for a take-over.
+func (r *Flags) nameTakeOver() string {
+	if r.unattended {
+		return "--" + UnattendedFlag
+	}
+	return "--" + TakeOverFlag
+}

@@ -1,0 +1,119 @@
+package unattended
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/internal/problem"
+	"github.com/fencekv/fencekv/httpapi/internal/store"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/history"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
+	"github.com/fencekv/fencekv/internal/sys/randomid"
+)
+
+var errGivesWay = errors.New("somebody else needs the lock of the prefix")
+
+func (r *run) actor() *store.Actor { return r.leader.Submitter.ActorFor(r.principal(), r.prefix) }
+
+// store replaces the record that was last read.
+func (r *run) store(ctx context.Context, record *records.Record) error {
+	return r.commit(ctx, r.live.Rewrite(r.state, r.prefix, record, r.live.Revision), store.BriefLock{Holder: rollouts.NodeHolder})
+}
+
+// undo is store with the old values. It has the holder and the reason of an abort, or plans would take it for a hotfix.
+func (r *run) undo(ctx context.Context, record *records.Record) error {
+	changes, err := r.leader.PlanAbort(r.state, r.prefix, r.live)
+	if err != nil {
+		return err
+	}
+	r.actor().AuditRestored(changes)
+	txn := r.live.Rewrite(r.state, r.prefix, record, r.live.Revision)
+	rollouts.AddUndo(r.state, txn, changes)
+	return r.commit(ctx, txn, store.BriefLock{Holder: rollouts.AbortHolder, Reason: history.RollbackReason(record.Previous, record.Failure)})
+}
+
+func (r *run) commit(ctx context.Context, txn *fsm.Txn, lock store.BriefLock) error {
+	if !r.turn.hasCome() {
+		return errGivesWay
+	}
+	actor := r.actor()
+	d, err := r.turn.take(ctx, r.leader, actor, lock, func(ctx context.Context, token uint64) (fsm.Decision, error) {
+		txn.Tokens = []uint64{token}
+		return actor.Step(ctx, txn, lock.Reason)
+	})
+	if err := r.errorOf(&d, err); err != nil {
+		return err
+	}
+	r.recorded = d.Revision
+	return nil
+}
+
+// lease shows everybody that a run is alive.
+type lease struct {
+	id        string // empty unless it is held
+	renewedAt time.Time
+}
+
+const (
+	leaseTTL      = 15 * time.Second
+	renewInterval = leaseTTL / 3
+)
+
+func (r *run) leaseResource() string { return rollouts.NodeLock(r.prefix, r.token, r.leader.Name) }
+
+func (r *run) acquireLease(ctx context.Context) error {
+	r.lease = lease{id: randomid.New(), renewedAt: time.Now()} // it may be granted despite an error
+	d, err := r.actor().Step(ctx, &fsm.Acquire{Resource: r.leaseResource(), Holder: rollouts.NodeHolder, LeaseID: r.lease.id, TTLMs: leaseTTL.Milliseconds()}, "")
+	if err == nil && d.Code == fsm.LockHeld && d.Holder != rollouts.NodeHolder { // otherwise an earlier run's is about to expire
+		return problem.OfRefusal(&d, r.state.Sizes())
+	}
+	return r.errorOf(&d, err)
+}
+
+func (r *run) renewLease(ctx context.Context) error {
+	if time.Since(r.lease.renewedAt) < renewInterval {
+		return nil
+	}
+	r.lease.renewedAt = time.Now()
+	d, err := r.actor().Step(ctx, &fsm.Renew{Resource: r.leaseResource(), LeaseID: r.lease.id}, "")
+	if err == nil && d.Outcome == fsm.OutcomeRefused {
+		return errDisplaced
+	}
+	return err
+}
+
+func (r *run) releaseLease(ctx context.Context) {
+	if r.lease.id != "" {
+		_, _ = r.actor().Step(context.WithoutCancel(ctx), &fsm.Release{Resource: r.leaseResource(), LeaseID: r.lease.id}, "") // or it expires
+	}
+}
+
+// errorOf returns nil if a command was applied.
+func (r *run) errorOf(d *fsm.Decision, err error) error {
+	switch {
+	case err != nil:
+		return problem.WithOutcome(err)
+	case d.Outcome != fsm.OutcomeRefused:
+		return nil
+	case d.Code == fsm.LockHeld, d.Code == fsm.StaleOwner:
+		return errGivesWay
+	case d.Code == fsm.RevisionMismatch:
+		return errDisplaced
+	}
+	return problem.OfRefusal(d, r.state.Sizes())
+}
+
+// isRefusal reports whether another run would fail in the same way.
+func isRefusal(err error) bool {
+	p := problem.Of(err)
+	info, _ := wire.Lookup(p.Code)
+	passes := info.Status == http.StatusTooManyRequests || info.Status >= http.StatusInternalServerError
+	return !passes
+}
+
+func isUnknown(err error) bool { return problem.Of(err).Unknown }
