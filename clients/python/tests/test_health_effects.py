@@ -74,6 +74,21 @@ class Effects(Story):
         """
         self.assert_prints(self.with_modules({"server.py": server}, "    import server"), "0")
 
+    def test_import_that_has_ended_delays_no_check(self) -> None:
+        optional = """
+            try:
+                import a_missing_module
+            except ImportError as error:
+                missing = error  # since Python 3.15, its traceback keeps this module's lock
+            lock = sys.modules["_frozen_importlib"]._get_module_lock(__name__)  # for older ones
+        """
+        code = """
+    import optional
+    kv.config(key + "/", health=health, healthy_within=600)
+    await_calls(1)
+"""
+        self.assert_prints(self.with_modules({"optional.py": optional}, code))
+
     def test_forks_after_a_check_warn_once(self):
         code = """
     fork()

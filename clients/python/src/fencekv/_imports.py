@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import sys
+from typing import Any
 
 _inherited: frozenset[str] = frozenset()  # imports that were running at a fork, and may never end
 
@@ -19,8 +20,9 @@ def are_running() -> bool:
 
 def _running() -> frozenset[str]:
     # A module has a lock from the import of its parent packages until its own last line.
-    locks: dict[str, object] = getattr(sys.modules.get("_frozen_importlib"), "_module_locks", {})
-    return frozenset(locks.copy())
+    # Since Python 3.15, a traceback that the program keeps also keeps the released lock alive.
+    locks: dict[str, Any] = getattr(sys.modules.get("_frozen_importlib"), "_module_locks", {})
+    return frozenset(name for name, lock in locks.copy().items() if getattr(lock(), "count", 0))
 
 
 def _enter_child() -> None:
