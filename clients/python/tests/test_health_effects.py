@@ -177,8 +177,9 @@ class Effects(Story):
         ]
         for doubt, result in cases:
             results = [None, 0, SimpleNamespace(status_code=200), result, result, None, None]
-            with self.subTest(doubt), mock.patch.multiple(
-                "fencekv._health", DELAY=0, INTERVAL=0.01
+            with (
+                self.subTest(doubt),
+                mock.patch.multiple("fencekv._health", DELAY=0, INTERVAL=0.01),
             ):
                 with self.assertLogs("fencekv") as logs:
                     with self.kv.config(self.key + "/", health=lambda: results and results.pop(0)):

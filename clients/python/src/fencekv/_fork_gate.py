@@ -10,33 +10,62 @@ import functools
 import os
 import threading
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 
 from . import _fork
 
 _POLL = 0.005  # seconds. A signal handler may fork, so there is no mutex
 
+
+class _Call:
+    def __init__(self, seconds: float) -> None:
+        self.deadline = time.monotonic() + seconds  # until then, forks wait
+        self.has_seen_fork = False
+        self.has_delayed_fork = False
+
+
 # Each side first enters itself here, and then looks at the other side.
-_calls: dict[object, float] = {}  # until when a fork waits for each
+_calls: set[_Call] = set()
 _forking: set[int] = set()  # threads
 
 
-@contextmanager
-def closed(seconds: float) -> Iterator[None]:
-    """Let forks wait for the block, but only in its first seconds, because it may hang."""
+class ForkGate:
+    """The gate of one health check, whose calls don't overlap.
+
+    A check may need the fork that waits for it, as when it requests its own service and the handler
+    forks. So once a fork has waited in vain, none waits until a call has ended without a fork.
+    """
+
+    def __init__(self) -> None:
+        self._delays_forks = True
+
+    def call(self, find_failure: Callable[[], str], seconds: float) -> str:
+        """Let forks wait for the function, but only in its first seconds, because it may hang."""
+        call = _begin_call(seconds if self._delays_forks else 0)
+        has_passed = False
+        try:
+            failure = find_failure()
+            has_passed = not failure and time.monotonic() < call.deadline
+            return failure
+        finally:
+            _calls.discard(call)
+            if not call.has_seen_fork:
+                self._delays_forks = True
+            elif call.has_delayed_fork and not has_passed:
+                # An early failure counts too, because the check may have a shorter timeout.
+                self._delays_forks = False
+
+
+def _begin_call(seconds: float) -> _Call:
     _register()
-    call = object()
-    try:
-        _calls[call] = time.monotonic() + seconds
-        while _forking:
-            _calls.pop(call, None)
-            time.sleep(_POLL)
-            _fork.halt_if_inherited()
-            _calls[call] = time.monotonic() + seconds
-        yield
-    finally:
-        _calls.pop(call, None)
+    while True:
+        call = _Call(seconds)
+        _calls.add(call)
+        if not _forking:
+            return call
+        _calls.discard(call)
+        time.sleep(_POLL)
+        _fork.halt_if_inherited()
 
 
 @functools.cache
@@ -50,7 +79,12 @@ def _await_calls() -> None:
     if _fork.uncounted.get():  # a check can't wait for itself
         return
     _forking.add(threading.get_ident())
-    while time.monotonic() < max(_calls.copy().values(), default=0):
+    calls = _calls.copy()
+    for call in calls:
+        call.has_seen_fork = True
+        if time.monotonic() < call.deadline:
+            call.has_delayed_fork = True
+    while any(call in _calls and time.monotonic() < call.deadline for call in calls):
         time.sleep(_POLL)
 
 

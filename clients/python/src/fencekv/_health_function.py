@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import Future, wait
 from contextlib import ContextDecorator, suppress
 from contextvars import ContextVar
+from functools import partial
 from typing import Any
 
 from . import _fork, _fork_gate, _health, _libraries
@@ -40,6 +41,7 @@ class HealthFunction:
 
     def __init__(self, function: Callable[[], object]) -> None:
         self._function = function
+        self._gate = _fork_gate.ForkGate()
         self._logged = ""  # the last failure since a pass
         self._has_doubted = False
 
@@ -50,8 +52,8 @@ class HealthFunction:
         # A fork from an event loop would block the very call that it waits for.
         fork_delay = 0 if isinstance(self._function, _OnLoop) else _health.TIMEOUT
         try:
-            with _fork_gate.closed(fork_delay):
-                failure = detail = _libraries.call_and_release(self._find_failure)
+            check = partial(_libraries.call_and_release, self._find_failure)
+            failure = detail = self._gate.call(check, fork_delay)
         except BaseException as error:  # sys.exit can't end the program from a thread
             failure = type(error).__name__
             detail = f"{failure}: {_text_of(error)}"
