@@ -6,10 +6,13 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/fencekv/fencekv/test/kit/counterparts"
+	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // If this fails, a health check from the Python guide hangs a service, or gives a user another one's rows.
@@ -31,7 +34,11 @@ func TestGuideChecksPython(t *testing.T) {
 		if row == nil {
 			t.Fatalf("the guide has no check for %s", library)
 		}
-		return []string{"LIBRARY=" + library, "CHECK=" + row[1], "HOOK=" + row[2]}
+		env := []string{"LIBRARY=" + library, "CHECK=" + row[1], "HOOK=" + row[2]}
+		if library == "Django" {
+			env = append(env, "HOOK_CODE="+guideExample(t, "python.md", "def forget_pools"))
+		}
+		return env
 	}
 	service := func(server, options string, env ...string) guideService {
 		return guideService{command: func() *exec.Cmd {
@@ -50,20 +57,50 @@ func TestGuideChecksPython(t *testing.T) {
 		module  = gunicorn + "service:app"
 		factory = gunicorn + "'service:slow_factory()'" // the master checks before it forks
 	)
+	t.Run("requests that fork", func(t *testing.T) {
+		database := startServer(t, servers.PostgreSQL)
+		check(t, prepareServer(database))
+		for _, library := range []string{"SQLAlchemy", "Django", "peewee"} {
+			t.Run(library, func(t *testing.T) {
+				threaded := service(gunicorn+"--threads=3 'service:slow_factory()'", "hook pool forks", fromGuide(library)...)
+				checkConcurrentRequests(t, startGuideProgram(t, threaded, database.Address, "1"))
+			})
+		}
+	})
 	example := "EXAMPLE=" + guideExample(t, "python.md", "FastAPI(")
 	if !strings.Contains(example, ", health=health") {
 		t.Fatal("async_service.py can't take the check out of the guide's example")
 	}
+	pooledDjango := service(factory, "hook pool", fromGuide("Django")...)
+	pooledDjango.parentsPool, pooledDjango.spareThreads = 4, 4 // the defaults of psycopg's pool
 	compareWithUnchecked(t, map[string]guideService{
 		"SQLAlchemy":               service(module, "", fromGuide("SQLAlchemy")...),
 		"SQLAlchemy in a factory":  service(factory, "hook", fromGuide("SQLAlchemy")...),
 		"SQLAlchemy in Celery":     service(celery, "hook celery", fromGuide("SQLAlchemy")...),
 		"Django":                   service(factory, "", fromGuide("Django")...),
-		"Django with a pool":       service(factory, "hook pool", fromGuide("Django")...),
+		"Django with a pool":       pooledDjango,
 		"peewee":                   service(factory, "", fromGuide("peewee")...),
 		"peewee with a pool":       service(factory, "hook pool", fromGuide("peewee")...),
 		"FastAPI":                  service(uvicorn, "", example),
 		"FastAPI, scoped sessions": service(uvicorn, "scoped", example),
 		"FastAPI, Django":          service(uvicorn, "django", example),
 	})
+}
+
+// checkConcurrentRequests fails if a hook disturbs other requests, or leaves workers a shared connection.
+func checkConcurrentRequests(t *testing.T, p *guideProgram) {
+	const callers, requestsEach = 8, 50
+	p.await("a response", func() bool { return p.selectNumber("1") == nil })
+	var running sync.WaitGroup
+	for caller := range callers {
+		running.Go(func() {
+			for i := range requestsEach {
+				if err := p.selectNumber(strconv.Itoa(caller*requestsEach + i)); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	running.Wait()
 }

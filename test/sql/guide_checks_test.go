@@ -44,6 +44,7 @@ const guideCallers = 2 // requests at a time, for each program
 type guideService struct {
 	command      func() *exec.Cmd
 	spareThreads int // by how many the threads of its runtime vary
+	parentsPool  int // connections that a parent keeps, and that its children inherit but don't use
 }
 
 func needGuideChecks(t *testing.T) {
@@ -141,14 +142,14 @@ func serveAndCompare(t *testing.T, service guideService, checked, unchecked *gui
 	got, without := checked.leastUsage(), unchecked.leastUsage()
 	t.Logf("with a check %+v, without %+v", got, without)
 	// A process may have a thread for its checks, and a pool may keep a connection for them.
-	spareConnections := max(got.processes, guideCallers)
+	spareConnections := max(got.processes, guideCallers) + service.parentsPool
 	for what, amount := range map[string]struct{ got, limit int }{
 		"processes":             {got.processes, without.processes},
 		"threads":               {got.threads, without.threads + got.processes + service.spareThreads},
-		"descriptors":           {got.descriptors, without.descriptors + 2*spareConnections},
+		"descriptors":           {got.descriptors, without.descriptors + 2*spareConnections + got.processes*service.parentsPool},
 		"connections":           {got.connections, without.connections + spareConnections},
 		"open transactions":     {got.transactions, 0},
-		"inherited connections": {got.inherited, 0},
+		"inherited connections": {got.inherited, service.parentsPool},
 	} {
 		if amount.got > amount.limit {
 			t.Errorf("with a check, the service has %d %s. Want at most %d", amount.got, what, amount.limit)

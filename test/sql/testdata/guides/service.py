@@ -1,6 +1,7 @@
 """A service of ../../guide_checks_python_test.go, for gunicorn or Celery."""
 
 import os
+import subprocess
 import threading
 import time
 from wsgiref.simple_server import make_server
@@ -12,6 +13,7 @@ names = getattr(libraries, "with_" + os.environ["LIBRARY"].lower())()
 exec("def ping_database(): " + os.environ["CHECK"], names)
 health = names["ping_database"] if os.environ["CHECKED"] else None
 if health and "hook" in libraries.OPTIONS:
+    exec(os.environ.get("HOOK_CODE", ""), names)
     exec(f"import os; os.register_at_fork({os.environ['HOOK']})", names)
 
 config = fencekv.Client(timeout=60).config("app/", health=health)
@@ -20,6 +22,8 @@ time.sleep(3)  # the rest of a large program's import
 
 def select(n):
     assert config.current["greeting"] == "hello"
+    if "forks" in libraries.OPTIONS and n % 5 == 0:
+        subprocess.run(["true"], preexec_fn=int, check=True)  # runs the hooks, as with gevent
     return names["select"](n)
 
 
