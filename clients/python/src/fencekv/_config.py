@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import inspect
 import json
-import logging
 import os
 import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from . import _cancel, _exit, _fork, _health_function
+from . import _cancel, _exit, _fork, _health_function, _log
 from ._cache import Cache
 from ._caller import Caller, backoff
 from ._check_retries import CheckRetries
@@ -22,7 +22,6 @@ from ._failure import Failure
 from ._offers import Offer, Offers, digest_of
 from ._report import FAILED, STOPPED, Reporter, reason_for
 
-_log = logging.getLogger("fencekv")
 _T = TypeVar("_T")
 
 _RESUME_TIMEOUT = 3  # for so long, a forked child waits for the store
@@ -146,7 +145,8 @@ class _Follower:
 
     def __init__(self, options: Options) -> None:
         self._options = options
-        self._reporter = options.new_reporter(self._warn if options.on_error else None)
+        self._errors = _log.relay_to_on_error()
+        self._reporter = options.new_reporter(self._call_on_error if options.on_error else None)
         self._offers = Offers(options.caller, options.layers, options.optional, self._reporter.key)
         self._pid = os.getpid()
         self._scope = _cancel.Scope()
@@ -341,7 +341,7 @@ class _Follower:
             with _cancel.postponed():
                 return function(argument)
         except SystemExit as error:
-            if threading.current_thread() is not self._thread:
+            if not self._thread.ident:  # the caller of start gets it
                 raise
             raise RuntimeError("sys.exit can't end the program from a thread") from error
         finally:
@@ -391,14 +391,20 @@ class _Follower:
         except OSError as error:
             self._warn(error, "a start during an outage won't have these values")
 
-    def _warn(self, error: Exception, what: str = "") -> None:
-        layers = self._options.layers
+    def _warn(self, error: Exception, what: str) -> None:
         if not self._options.on_error:
+            layers = self._options.layers
             _log.warning("configuration %r: %s: %s: %s", layers, what, type(error).__name__, error)
+        elif threading.current_thread() is self._thread:
+            self._errors.send(partial(self._call_on_error, error))
+        else:  # during the start, on_error may end the program
+            self._call_on_error(error)
+
+    def _call_on_error(self, error: Exception) -> None:
         try:
             self._call(self._options.on_error, error)
         except Exception:
-            _log.exception("on_error of the config of %r has failed", layers)
+            _log.exception("on_error of the config of %r has failed", self._options.layers)
 
 
 def _kind_of(error: Exception) -> str:

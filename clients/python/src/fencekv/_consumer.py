@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import os
 import threading
 from collections.abc import Callable, Generator
@@ -10,7 +9,7 @@ from concurrent.futures import Future
 from contextlib import closing, suppress
 from typing import Any, NamedTuple
 
-from . import _cancel, _exit
+from . import _cancel, _exit, _log
 from ._call import Call, Kind
 from ._caller import Caller, backoff
 from ._errors import Error, RefusedError
@@ -19,8 +18,6 @@ from ._follow import Follower
 from ._jobs import in_new_thread
 from ._report import STOPPED, Reporter, reason_for
 from ._types import Tree, parse_entry
-
-_log = logging.getLogger("fencekv")
 
 _POLL = 25  # seconds. Proxies take a longer silence for a failure of the node
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import math
 import os
 import queue
@@ -13,7 +12,7 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from typing import TypeVar
 
-from . import _cancel
+from . import _cancel, _log
 from ._call import Call, Moment
 from ._caller import Caller, backoff
 from ._errors import CompactedError, Error, NotFoundError, UnavailableError
@@ -22,7 +21,6 @@ from ._jobs import in_new_thread
 from ._types import Entry, Event, Tree
 from ._watch import Watch
 
-_log = logging.getLogger("fencekv")
 _T = TypeVar("_T")
 
 # client/follow_leased.go gives the reasons for these.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import queue
 import threading
 import time
@@ -11,11 +10,9 @@ from contextlib import suppress
 from contextvars import Context
 from typing import Any
 
-from . import _exit, _fork, _health, _imports
+from . import _exit, _fork, _health, _imports, _log
 from ._health import INTERVAL, CallState, HealthState, Phase
 from ._health_function import HealthFunction
-
-_log = logging.getLogger("fencekv")
 
 _SICK_PREFIX = "fails its health check: "
 _IMPORT_POLL = 0.1  # seconds

@@ -4,19 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-import logging
 import os
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future, wait
 from contextlib import ContextDecorator, suppress
 from contextvars import ContextVar
-from functools import partial
 from typing import Any
 
-from . import _fork, _fork_gate, _health, _libraries
+from . import _fork, _fork_gate, _health, _libraries, _log
 from ._hedge import TICK
-
-_log = logging.getLogger("fencekv")
 
 # Is set inside a call, and says whether its result still counts.
 _is_awaited: ContextVar[Callable[[], bool]] = ContextVar("fencekv_health")
@@ -52,8 +48,7 @@ class HealthFunction:
         # A fork from an event loop would block the very call that it waits for.
         fork_delay = 0 if isinstance(self._function, _OnLoop) else _health.TIMEOUT
         try:
-            check = partial(_libraries.call_and_release, self._find_failure)
-            failure = detail = self._gate.call(check, fork_delay)
+            failure = detail = self._gate.call(self._call_and_release, fork_delay)
         except BaseException as error:  # sys.exit can't end the program from a thread
             failure = type(error).__name__
             detail = f"{failure}: {_text_of(error)}"
@@ -63,6 +58,9 @@ class HealthFunction:
             if failure:
                 _log.warning("the health check fails: %s", detail)
         return failure
+
+    def _call_and_release(self) -> str:
+        return _libraries.call_and_release(self._find_failure)
 
     def _find_failure(self) -> str:
         result = self._function()

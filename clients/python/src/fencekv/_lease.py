@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import math
 import os
 import time
@@ -12,7 +11,7 @@ from dataclasses import replace
 from functools import partial
 from typing import NoReturn
 
-from . import _cancel, _clock, _files, _fork
+from . import _cancel, _clock, _files, _fork, _log
 from ._call import Answer, Call, Copy
 from ._caller import Caller, backoff, is_forgotten, new_request
 from ._errors import (
@@ -29,8 +28,6 @@ from ._files import Lane
 from ._hedge import TICK, Hedge
 from ._types import Receipt
 from ._writer import Writer
-
-_log = logging.getLogger("fencekv")
 
 _MIN_SURVIVING_TTL = 5  # such a lease must outlast an election
 _ELECTION_TIME = 2.5  # even with a second vote

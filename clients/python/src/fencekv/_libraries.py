@@ -13,7 +13,6 @@ from __future__ import annotations
 import asyncio
 import functools
 import inspect
-import logging
 import sys
 import threading
 from collections.abc import Awaitable, Callable, Iterator
@@ -21,7 +20,8 @@ from contextlib import AsyncExitStack, contextmanager
 from contextvars import ContextVar
 from typing import Any, TypeVar
 
-_log = logging.getLogger("fencekv")
+from . import _log
+
 _T = TypeVar("_T")
 
 

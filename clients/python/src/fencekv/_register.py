@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 import itertools
-import logging
 import math
 import os
 import queue
@@ -16,7 +15,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
-from . import _clock, _fork
+from . import _clock, _fork, _log
 from ._call import Answer, Call, Copy, Moment
 from ._caller import Caller, backoff, final_error, jitter, new_request
 from ._errors import Error, UnavailableError
@@ -26,8 +25,6 @@ from ._hedge import TICK, Hedge
 from ._lease import release_call, send_renewal
 from ._traffic import MAX_REFUSAL_PAUSE
 from ._turns import Turns
-
-_log = logging.getLogger("fencekv")
 
 _HORIZON = 4.5  # a longer ttl doesn't slow down renewals and retries, so a lost key is back soon
 _STRETCHES = 1, 2, 4  # of a turn, in horizons. The store may only be slow
@@ -66,6 +63,7 @@ class Registration:
         self._put = put
         self._horizon = min(ttl, self._max_horizon)
         self._on_error = on_error
+        self._errors = _log.relay_to_on_error()
         self._pid = os.getpid()
         self._give_up_at = math.inf  # set by close
         self._wake: queue.SimpleQueue[None] = queue.SimpleQueue()  # safe in a signal handler
@@ -213,11 +211,15 @@ class Registration:
         if trouble == self._reported or not self._is_open():
             return
         self._reported = trouble
+        if self._on_error:
+            self._errors.send(partial(self._call_on_error, error))
+        else:
+            _log.warning("%s: %s", self._describe_effect(error), error)
+
+    def _call_on_error(self, error: Error) -> None:
         try:
-            if self._on_error:
+            if self._on_error and self._is_open():
                 self._on_error(error)
-            else:
-                _log.warning("%s: %s", self._describe_effect(error), error)
         except Exception:
             _log.exception("on_error of %r has failed", self)
 

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import json
-import logging
 import time
 from http.client import HTTPResponse
 from typing import Any
 
-from . import _clock, _fork
+from . import _clock, _fork, _log
 from ._call import Call
 from ._caller import Caller, backoff, final_error
 from ._errors import describe
@@ -17,8 +16,6 @@ from ._files import Lane
 from ._retries import State, decide
 from ._transport import NETWORK_ERRORS, Connection
 from ._types import Event, parse_entry
-
-_log = logging.getLogger("fencekv")
 
 _MAX_SILENCE = 30  # a node sends a bookmark every ten seconds
 _MAX_EVENT = 16 << 20  # enough for the largest transaction

@@ -1,14 +1,13 @@
 """Let PostgreSQL refuse your late writes, in the tables that `fencekv postgres protect` guards.
 
-    with kv.lock("reports/daily") as lease, postgres.register(lease, connect) as name:
-        with db, db.cursor() as cursor:
-            cursor.execute("SELECT fencekv_use(%s)", [name])
-            cursor.execute("UPDATE reports SET body = 'done'")
+with kv.lock("reports/daily") as lease, postgres.register(lease, connect) as name:
+    with db, db.cursor() as cursor:
+        cursor.execute("SELECT fencekv_use(%s)", [name])
+        cursor.execute("UPDATE reports SET body = 'done'")
 """
 
 from __future__ import annotations
 
-import logging
 import os
 import re
 import threading
@@ -19,7 +18,7 @@ from contextlib import closing, suppress
 from functools import partial
 from typing import Any
 
-from . import _fork
+from . import _fork, _log
 from ._async import AsyncLease
 from ._call import Call
 from ._errors import LeaseLostError
@@ -27,8 +26,6 @@ from ._jobs import Job, in_new_thread
 from ._lease import Lease
 
 __all__ = ["Registration", "register"]
-
-_log = logging.getLogger("fencekv")
 
 _TRIES = 8
 
