@@ -71,6 +71,19 @@ class Health(Story):
                     checks.pop()
         self.assertIn("a secret", str(logs.output))
 
+    def test_new_cause_changes_only_the_reason(self) -> None:
+        errors: list[type[Exception]] = [KeyError]
+
+        def health() -> None:
+            raise errors[-1]
+
+        with self.kv.config(self.layer, health=health, healthy_within=0.01):
+            wait_for(lambda: "KeyError" in str(self.reports()))
+            want = {**self.reports()[0], "reason": "fails its health check: OSError"}
+            errors.append(OSError)
+            wait_for(lambda: "OSError" in str(self.reports()))
+            self.assertEqual(self.reports(), [want])
+
     def test_follow_stops_in_good_order_while_sick(self) -> None:
         trees = self.kv.follow(self.layer, health=lambda: False, healthy_within=0.01)
         next(trees)

@@ -13,6 +13,8 @@ DEFAULT_WITHIN = 60
 _FAILURES_TO_SICKEN = 3
 _PASSES_TO_HEAL = 2
 _FAILURES_TO_WARN = 3  # they need not come in a row
+_REPEATS_OF_NEW_CAUSE = 3  # in a row
+_MAX_NEW_CAUSES = 2  # for the same values. Rollouts read only a report's last versions
 
 
 class Phase(Enum):
@@ -38,11 +40,14 @@ class HealthState:
     def __init__(self, within: float) -> None:
         self.phase = Phase.CHANGING
         self.call = CallState.NONE
-        self.failure = ""  # of the last check. It stays the same while the program is sick
+        self.failure = ""  # of the last check, or the reported cause while the program is sick
         # A failure that has not made the program sick. Each report pushes an older one out of the
         # history that rollouts read, so this is set only once while UNPROVEN, and once while WELL.
         self.warning = ""
         self._failures = 0  # while WELL with these values
+        self._last_result = ""
+        self._repeats = 0  # checks in a row with that result
+        self._new_causes = 0  # while SICK with these values
         self._within = within  # how long the phase UNPROVEN may last
         self._streak = 0  # results in a row that speak against the phase
         self._stopped = False  # a shutdown has begun, so no further check counts
@@ -53,7 +58,7 @@ class HealthState:
     def change(self) -> None:
         """Note that the program is about to use other values."""
         self._enter(Phase.CHANGING)
-        self._failures = 0
+        self._failures = self._repeats = self._new_causes = 0
         self._close_check()
 
     def accept(self, now: float) -> None:
@@ -107,8 +112,7 @@ class HealthState:
         """End the open check with a result."""
         self._close_check()
         passed = not failure
-        if self.phase is not Phase.SICK:
-            self.failure = failure
+        self._note_cause(failure)
         if self.phase is Phase.UNPROVEN and passed:
             self._enter(Phase.WELL)
         elif self.phase is Phase.UNPROVEN:
@@ -122,6 +126,18 @@ class HealthState:
             self._extend_streak(_PASSES_TO_HEAL, Phase.WELL)
         else:
             self._streak = 0
+
+    def _note_cause(self, failure: str) -> None:
+        """While the program is sick, only a failure that lasts replaces the reported one."""
+        self._repeats = self._repeats + 1 if failure == self._last_result else 1
+        self._last_result = failure
+        is_new = failure not in ("", self.failure)
+        has_lasted = self._repeats >= _REPEATS_OF_NEW_CAUSE
+        if self.phase is not Phase.SICK:
+            self.failure = failure
+        elif is_new and has_lasted and self._new_causes < _MAX_NEW_CAUSES:
+            self.failure = failure
+            self._new_causes += 1
 
     def _extend_streak(self, enough: int, then: Phase) -> None:
         self._streak += 1
