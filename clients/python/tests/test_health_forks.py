@@ -93,6 +93,14 @@ class Forks(Story):
             began.get()
             steps.put(lambda: True)
             fork_and_await(True)
+            fork_and_await(False)
+            for quiet_checks in 1, 9, 10:  # the second time, it takes ten in a row
+                began.get()
+                fork()
+                steps.put(lambda: True)
+                for _ in range(quiet_checks):
+                    began.get()
+                    steps.put(lambda: True)
             fork_and_await(True)
         """
-        self.assert_service_prints(code, "1", "6", "7")
+        self.assert_service_prints(code, "1", "6", "7", "31")

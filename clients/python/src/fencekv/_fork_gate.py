@@ -15,6 +15,7 @@ from collections.abc import Callable
 from . import _fork
 
 _POLL = 0.005  # seconds. A signal handler may fork, so there is no mutex
+_BACKOFF = 10
 
 
 class _Call:
@@ -34,9 +35,14 @@ class ForkGate:
 
     A check may need the fork that waits for it, as when it requests its own service and the handler
     forks. So once a fork has waited in vain, none waits until a call has ended without a fork.
+
+    If a service has several workers, another one often serves the check. So each further wait in
+    vain multiplies the number of calls in a row that must end without a fork.
     """
 
     def __init__(self) -> None:
+        self._quiet_calls = 0  # in a row without a fork
+        self._quiet_calls_needed = 0
         self._delays_forks = True
 
     def call(self, find_failure: Callable[[], str], seconds: float) -> str:
@@ -50,10 +56,15 @@ class ForkGate:
         finally:
             _calls.discard(call)
             if not call.has_seen_fork:
-                self._delays_forks = True
-            elif call.has_delayed_fork and not has_passed:
+                self._quiet_calls += 1
+            else:
+                self._quiet_calls = 0
+            if call.has_delayed_fork and not has_passed:
                 # An early failure counts too, because the check may have a shorter timeout.
+                self._quiet_calls_needed = max(1, _BACKOFF * self._quiet_calls_needed)
                 self._delays_forks = False
+            elif self._quiet_calls >= self._quiet_calls_needed:
+                self._delays_forks = True
 
 
 def _begin_call(seconds: float) -> _Call:
