@@ -19,6 +19,9 @@ const (
 	passesToHeal     = 2
 	// failuresToWarn need not come in a row.
 	failuresToWarn = 3
+	// A sickness gets another cause after so many equal failures in a row, but only so often with the same values.
+	failuresToChangeCause = 3
+	maxCauseChanges       = 2
 
 	defaultHealthyWithin = time.Minute
 )
@@ -48,13 +51,17 @@ type healthState struct {
 
 	phase   healthPhase
 	streak  int    // results in a row that speak against the phase
-	failure string // of the last check. It stays the same while the program is sick
+	failure string // of the last check. While the program is sick, only noteCause changes it
 	stopped bool   // a shutdown has begun, so no further check counts
 
 	// warning is a failure that has not made the program sick. Each report pushes an older one out of the history
 	// that rollouts read, so it is set at most once while unproven, and once while well.
 	warning  string
 	failures int // while well with these values
+
+	latest       string // the result of the last check, in any phase
+	repeats      int    // how many checks in a row had it
+	causeChanges int    // with these values
 
 	call     healthCall
 	due      time.Time // of the next check
@@ -65,7 +72,7 @@ type healthState struct {
 // change notes that the program is about to use other values.
 func (h *healthState) change() {
 	h.enter(healthChanging)
-	h.failures = 0
+	h.failures, h.repeats, h.causeChanges = 0, 0, 0
 	h.closeCheck()
 }
 
@@ -138,6 +145,7 @@ func (h *healthState) count(failure string) {
 	if h.phase != healthSick {
 		h.failure = failure
 	}
+	h.noteCause(failure)
 	switch {
 	case h.phase == healthUnproven && passed:
 		h.enter(healthWell)
@@ -153,6 +161,19 @@ func (h *healthState) count(failure string) {
 		h.extendStreak(passesToHeal, healthWell)
 	default:
 		h.streak = 0
+	}
+}
+
+// noteCause replaces the cause of a sickness if the checks keep failing in another way.
+func (h *healthState) noteCause(result string) {
+	if result != h.latest {
+		h.latest, h.repeats = result, 0
+	}
+	h.repeats++
+	isOtherCause := h.phase == healthSick && result != "" && result != h.failure
+	if isOtherCause && h.repeats >= failuresToChangeCause && h.causeChanges < maxCauseChanges {
+		h.failure = result
+		h.causeChanges++
 	}
 }
 

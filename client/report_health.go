@@ -61,14 +61,14 @@ func (h *healthCheck) combine(said string) (state string, sick bool) {
 	return wire.ConsumerTrying, false
 }
 
-// onHealth handles an event of the check, and reports a new phase or warning.
+// onHealth handles an event of the check, and reports a new phase, warning or cause.
 func (r *Reporter) onHealth(event func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	phase, warning := r.check.phase, r.check.warning
+	phase, warning, causeChanges := r.check.phase, r.check.warning, r.check.causeChanges
 	event()
 	r.advanceHealth()
-	isNew := r.check.phase != phase || r.check.warning != warning
+	isNew := r.check.phase != phase || r.check.warning != warning || r.check.causeChanges != causeChanges
 	if isNew && r.said.state == wire.ConsumerHealthy {
 		r.compose()
 		r.send()

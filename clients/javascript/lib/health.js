@@ -11,6 +11,9 @@ const HEALTH_TIMEOUT_MS = 3000;
 const FAILURES_TO_SICKEN = 3;
 const PASSES_TO_HEAL = 2;
 const FAILURES_TO_WARN = 3; // in total, with the same values
+// A sickness gets another cause after so many equal failures in a row.
+const FAILURES_TO_CHANGE_CAUSE = 3;
+const MAX_CAUSE_CHANGES = 2; // with the same values
 
 /**
  * @typedef {"changing" | "unproven" | "well" | "sick"} HealthPhase What the checks have shown about
@@ -27,9 +30,12 @@ export class HealthState {
   phase = "changing";
   /** @type {HealthCall} */
   call = "none";
-  failure = ""; // of the last check. It stays the same while the program is sick
+  failure = ""; // of the last check. While the program is sick, only noteCause changes it
   warning = ""; // a failure that rollouts see although the program is not sick
+  causeChanges = 0; // with these values
   #failures = 0; // while it was well with these values
+  #latest = ""; // the result of the last check, in any phase
+  #repeats = 0; // how many checks in a row had it
   #withinMs; // how long the phase unproven may last
   #streak = 0; // results in a row that speak against the phase
   #isStopped = false; // a shutdown has begun, so no further check counts
@@ -46,6 +52,8 @@ export class HealthState {
   change() {
     this.#enter("changing");
     this.#failures = 0;
+    this.#repeats = 0;
+    this.causeChanges = 0;
     this.#closeCheck();
   }
 
@@ -113,11 +121,27 @@ export class HealthState {
     this.#closeCheck();
     const passed = failure === "";
     if (this.phase !== "sick") this.failure = failure;
+    this.#noteCause(failure);
     if (!passed) this.#noteFailure(failure);
     if (this.phase === "unproven" && passed) this.#enter("well");
     else if (this.phase === "well" && !passed) this.#extendStreak(FAILURES_TO_SICKEN, "sick");
     else if (this.phase === "sick" && passed) this.#extendStreak(PASSES_TO_HEAL, "well");
     else this.#streak = 0;
+  }
+
+  /**
+   * Replaces the cause of a sickness if the checks keep failing in another way.
+   * @param {string} result
+   */
+  #noteCause(result) {
+    this.#repeats = result === this.#latest ? this.#repeats + 1 : 1;
+    this.#latest = result;
+    const isOtherCause = this.phase === "sick" && result !== "" && result !== this.failure;
+    const mayChange = this.causeChanges < MAX_CAUSE_CHANGES;
+    if (isOtherCause && mayChange && this.#repeats >= FAILURES_TO_CHANGE_CAUSE) {
+      this.failure = result;
+      this.causeChanges++;
+    }
   }
 
   /** Warns at most once before the first pass, and once after it. @param {string} failure */

@@ -60,7 +60,7 @@ export class HealthCheck {
 
   /**
    * @param {HealthOptions} options
-   * @param {() => void} onNews is called when a result or the time has changed phase or warning
+   * @param {() => void} onNews is called when an event has changed phase, warning or cause
    */
   constructor({ health, withinMs }, onNews) {
     this.#health = health;
@@ -102,9 +102,10 @@ export class HealthCheck {
 
   /** Handles a result or a timer, and reports what is new. @param {() => void} event */
   #handleAndReport(event) {
-    const { phase, warning } = this.#state;
+    const { phase, warning, causeChanges } = this.#state;
     this.#handle(event);
-    if (this.#state.phase !== phase || this.#state.warning !== warning) this.#onNews();
+    const hasNewText = this.#state.warning !== warning || this.#state.causeChanges !== causeChanges;
+    if (this.#state.phase !== phase || hasNewText) this.#onNews();
   }
 
   /** Applies an event, sets the timer, and aborts and begins calls. @param {() => void} event */

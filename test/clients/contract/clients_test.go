@@ -31,7 +31,7 @@ func TestGo(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { runLoadCase(t, c, newGoAdapter(t)) })
 		})
 	}
-	for _, c := range healthCases {
+	for _, c := range slices.Concat(healthCases, changedCauseCases) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { runHealthCase(t, c, newGoAdapter(t)) })
 		})
@@ -101,7 +101,7 @@ func runProgram(t *testing.T, name string, args ...string) {
 	for _, c := range slices.Concat(loadCases, lossyCases, reportCases) {
 		p.run(t, c.name, func(t *testing.T) { runLoadCase(t, c, p.adapt) })
 	}
-	for _, c := range healthCases {
+	for _, c := range slices.Concat(healthCases, changedCauseCases) {
 		p.run(t, c.name, func(t *testing.T) { runHealthCase(t, c, p.adapt) })
 	}
 	for _, c := range checkFailureCases {

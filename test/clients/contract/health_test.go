@@ -168,6 +168,9 @@ func (c *playedCluster) playCheck(x exchange) reply {
 	if c.has(checkFails, x) {
 		return reply{Fault: "sick", Body: fmt.Sprintf("down at %.0f", x.atMs/1000)}
 	}
+	if f := c.during(checkFailsAlike, "", x.atMs, x.atMs); f != nil {
+		return reply{Fault: "sick", Body: fmt.Sprintf("down since %.0f", f.fromMs/1000)}
+	}
 	return reply{}
 }
 

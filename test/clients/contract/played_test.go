@@ -45,6 +45,8 @@ const (
 	spoiled    // at fromMs, the configuration gets a key that the program refuses
 	checkFails // the health check fails
 	checkHangs // it passes when the fault is over
+
+	checkFailsAlike // it fails with the same text throughout the fault
 )
 
 const (

@@ -14,6 +14,9 @@ final class HealthState {
   private static final int FAILURES_TO_SICKEN = 3;
   private static final int PASSES_TO_HEAL = 2;
   private static final int FAILURES_TO_WARN = 3; // in total, with the same values
+  // A sickness gets another cause after so many equal failures in a row.
+  private static final int FAILURES_TO_CHANGE_CAUSE = 3;
+  private static final int MAX_CAUSE_CHANGES = 2; // with the same values
 
   /** What the checks have shown about the values that a program has. */
   enum Phase {
@@ -35,10 +38,14 @@ final class HealthState {
 
   private Phase phase = Phase.CHANGING;
   private int streak; // results in a row that speak against the phase
-  private String failure = ""; // of the last check. It stays the same while the program is sick
+  private String failure = ""; // of the last check. In a sickness, only noteCause changes it
   private String warning = ""; // a failure that rollouts see although the program is not sick
   private long failures; // while it was well with these values
   private boolean stopped; // a shutdown has begun, so no further check counts
+
+  private String latest = ""; // the result of the last check, in any phase
+  private long repeats; // how many checks in a row had it
+  private int causeChanges; // with these values
 
   private CallState call = CallState.NONE;
   private long due; // of the next check
@@ -71,6 +78,8 @@ final class HealthState {
   void change() {
     enter(Phase.CHANGING);
     failures = 0;
+    repeats = 0;
+    causeChanges = 0;
     closeCheck();
   }
 
@@ -139,6 +148,7 @@ final class HealthState {
     if (phase != Phase.SICK) {
       failure = result;
     }
+    noteCause(result);
     if (!passed) {
       noteFailure(result);
     }
@@ -150,6 +160,17 @@ final class HealthState {
       extendStreak(PASSES_TO_HEAL, Phase.WELL);
     } else {
       streak = 0;
+    }
+  }
+
+  /** Replaces the cause of a sickness if the checks keep failing in another way. */
+  private void noteCause(String result) {
+    repeats = result.equals(latest) ? repeats + 1 : 1;
+    latest = result;
+    boolean isOtherCause = phase == Phase.SICK && !result.isEmpty() && !result.equals(failure);
+    if (isOtherCause && repeats >= FAILURES_TO_CHANGE_CAUSE && causeChanges < MAX_CAUSE_CHANGES) {
+      failure = result;
+      causeChanges++;
     }
   }
 

@@ -22,6 +22,7 @@ final class Reporter {
   private Statement said; // null before the first
   private HealthState.Phase publishedPhase;
   private String publishedWarning;
+  private String publishedFailure;
   private String store;
   private long failed; // the first revision that was refused since it was healthy
   private Map<String, Object> report;
@@ -120,7 +121,10 @@ final class Reporter {
   }
 
   private boolean hasCheckerNews() {
-    return checker.phase() != publishedPhase || !checker.warning().equals(publishedWarning);
+    boolean hasOtherCause =
+        checker.phase() == HealthState.Phase.SICK && !checker.failure().equals(publishedFailure);
+    return checker.phase() != publishedPhase || !checker.warning().equals(publishedWarning)
+        || hasOtherCause;
   }
 
   /** Makes the newest report. Returns null if there was nothing to write. */
@@ -144,6 +148,7 @@ final class Reporter {
     store = said.position().storeId();
     publishedPhase = phase;
     publishedWarning = checker.warning();
+    publishedFailure = checker.failure();
     return updated;
   }
 
