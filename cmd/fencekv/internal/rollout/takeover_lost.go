@@ -10,6 +10,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/steering"
 )
 
 // explainLostRace replaces the refusal of an abort if somebody else has got to the rollout first. token is that of
@@ -37,7 +38,7 @@ func describeWinner(latest *wire.Rollout, token uint64, rollout string) string {
 	case latest == nil:
 	case latest.Token != token:
 		return fmt.Sprintf(takenOver, rollout, term.Printable(latest.Holder))
-	case latest.Failure == takenOverReason, latest.Failure == failedReason:
+	case latest.Failure == takenOverReason, latest.Failure == steering.Refused.Reason():
 		return fmt.Sprintf(takenOver, rollout, term.Printable(latest.EndedBy))
 	case latest.Phase == wire.PhaseRolledBack:
 		return fmt.Sprintf("%s has aborted %s meanwhile", term.Printable(cmp.Or(latest.EndedBy, "somebody")), rollout)
