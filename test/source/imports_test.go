@@ -60,7 +60,7 @@ func imports() map[string][]string {
 		"internal/ops/doctor":          {"fsm", "httpapi/wire", "internal/state/accessinput", "internal/state/epoch", "internal/state/jobs", "internal/ops/survey", "internal/sys/platform", "internal/trouble", "internal/version", "internal/text/shell"},
 		"internal/ops/survey":          {"client", "httpapi/wire", "internal/sys/envproxy", "internal/trouble"},
 		"internal/sys/durable":         {"internal/sys/platform"},
-		"internal/sys/datadir":         {"internal/sys/durable", "internal/sys/platform"},
+		"internal/sys/datadir":         {"internal/sys/durable", "internal/sys/platform", "internal/text/shell"},
 		"internal/text/document":       {},
 		"internal/state/epoch":         {"fsm"},
 		"internal/state/history":       {"fsm", "internal/text/document"},

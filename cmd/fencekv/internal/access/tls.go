@@ -22,6 +22,7 @@ import (
 	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/ops/authority"
 	"github.com/fencekv/fencekv/internal/server"
+	"github.com/fencekv/fencekv/internal/sys/datadir"
 	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
@@ -134,6 +135,9 @@ gets its key now, so run this as the user of the node, and with its
 			keys, err := keyFile.Read(a)
 			if err != nil {
 				return err
+			}
+			if warning, advice := datadir.RootWarning(data); warning != "" && datadir.Summarize(data).Format == 0 { // it gets an identity
+				fmt.Fprintf(a.Stderr, "warning: %s. %s\n", term.Printable(warning), term.Printable(advice))
 			}
 			identity, err := cluster.OpenIdentity(data, name, keys)
 			if err != nil {

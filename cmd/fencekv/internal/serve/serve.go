@@ -2,6 +2,7 @@ package serve
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -21,6 +22,7 @@ import (
 	"github.com/fencekv/fencekv/internal/certs"
 	"github.com/fencekv/fencekv/internal/server"
 	"github.com/fencekv/fencekv/internal/state/packing"
+	"github.com/fencekv/fencekv/internal/sys/datadir"
 	"github.com/fencekv/fencekv/internal/sys/memory"
 	"github.com/fencekv/fencekv/internal/sys/platform"
 	"github.com/fencekv/fencekv/internal/trouble"
@@ -86,7 +88,7 @@ func runServe(ctx context.Context, cfg serveConfig, stdout, stderr io.Writer) in
 	log.SetOutput(logger.StandardWriter(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn}))
 	if err := serve(ctx, cfg, logger, queue, stdout); err != nil {
 		fields := []any{"error", err}
-		if advice := cli.StartAdvice(err); advice != "" {
+		if advice := cmp.Or(cli.StartAdvice(err), datadir.RootFileAdvice(cfg.node.Dir)); advice != "" {
 			fields = append(fields, "advice", advice)
 		}
 		logger.Error("stopped", fields...)
@@ -122,6 +124,9 @@ func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *log
 		if cli.BeginsWithTilde(*path) {
 			logger.Warn("this path is in a directory named ~, not in the home directory. Stop the node, move the files and give the full path", "flag", flag, "path", *path)
 		}
+	}
+	if warning, advice := datadir.RootWarning(cfg.node.Dir); warning != "" {
+		logger.Warn(warning, "advice", advice)
 	}
 	o := cfg.node
 	available := memory.Available()
