@@ -18,17 +18,19 @@ import (
 //
 // Only proof counts as a loss. An error of the disk proves nothing. A nil ownFiles notices nothing.
 type ownFiles struct {
-	anchors   []*heldFile      // stable.db and the directory of the log. With them, the directory is this node's
+	anchors   []*heldFile // stable.db and the directory of the log. With them, the directory is this node's
+	stable    *stableFile
 	snapshots *sealedSnapshots // set before the first check
 
-	overwritten atomic.Pointer[error] // for good, because stable.db may have been overwritten too
+	overwritten atomic.Pointer[error] // for good, because the directory is somebody's copy
 	incomplete  atomic.Bool           // see Stores.NeedsSnapshot
+	unreadable  atomic.Bool           // see Stores.HasLostEntries
 
 	mu       sync.Mutex           // never held during a call of the disk
 	segments map[string]*heldFile // by path; guarded by mu
 
 	checking       sync.Mutex   // held during check
-	newestSnapshot snapshotFile // that a check has seen; guarded by checking
+	newestSnapshot snapshotFile // that was written, or that a check has seen; guarded by checking
 }
 
 // heldFile is an open file that should be at its path.
@@ -39,8 +41,10 @@ type heldFile struct {
 	// comparable is false on a file system that gives a path another inode number than the open file.
 	comparable bool
 
-	synced  atomic.Pointer[fileMark] // nil until this process has written to the file
+	// Only for segments.
+	synced  atomic.Pointer[fileMark] // nil while the file has no entry
 	checked *fileMark                // synced, as of the last check; guarded by ownFiles.checking
+	lost    atomic.Bool              // set by each check that finds it lost, see walTailWriter
 }
 
 // openFile is the part of an os.File that the checks need.
@@ -50,7 +54,7 @@ type openFile interface {
 	Stat() (fs.FileInfo, error)
 }
 
-// fileMark is the end of a write to a segment. It has the checksum of the batch, and never changes.
+// fileMark is the header of a frame in a segment, which never changes. After a write it has the checksum of the batch.
 type fileMark struct {
 	offset int64
 	bytes  [walFrameHeader]byte
@@ -71,6 +75,10 @@ func openOwnFiles(cfg Config) (*ownFiles, error) {
 			return nil, errors.Join(err, o.close())
 		}
 		o.anchors = append(o.anchors, holdFile(path, file))
+	}
+	var err error
+	if o.stable, err = watchStableFile(o.anchors[0]); err != nil {
+		return nil, errors.Join(err, o.close())
 	}
 	return o, nil
 }
@@ -98,6 +106,13 @@ func (o *ownFiles) dropSegment(path string) {
 	delete(o.segments, path)
 }
 
+// segment returns a segment that is held.
+func (o *ownFiles) segment(path string) *heldFile {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.segments[path]
+}
+
 func (o *ownFiles) heldSegments() []*heldFile {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -118,7 +133,7 @@ func (o *ownFiles) checkDir() error {
 			return err
 		}
 	}
-	return nil
+	return o.stable.checkOverwritten()
 }
 
 // check does what Stores.CheckFiles promises.
@@ -142,19 +157,51 @@ func (o *ownFiles) check() error {
 
 func (o *ownFiles) checkSegments() (lost error) {
 	var first string // so that the error is the same each time
+	unreadable := false
 	for _, segment := range o.heldSegments() {
-		if err := segment.checkContent(); err != nil {
+		var err error
+		switch segment.content() {
+		case contentIntact:
+			err = segment.checkPlace()
+		case contentEmptied:
+			err, unreadable = fmt.Errorf("%s was emptied", segment.path), true
+		case contentOverwritten:
+			err, unreadable = fmt.Errorf("%s was overwritten", segment.path), true
 			o.overwritten.CompareAndSwap(nil, &err)
 		}
-		err := segment.checkPlace()
-		if err == nil || !slices.Contains(o.heldSegments(), segment) { // the log may have deleted it meanwhile
+		err = o.unlessDropped(segment, err)
+		segment.lost.Store(err != nil)
+		if err == nil {
 			continue
 		}
 		if lost == nil || segment.path < first {
 			lost, first = err, segment.path
 		}
 	}
+	o.unreadable.Store(unreadable || o.overwritten.Load() != nil)
 	return lost
+}
+
+// unlessDropped returns err, unless the log itself has deleted the segment meanwhile.
+func (o *ownFiles) unlessDropped(segment *heldFile, err error) error {
+	if o.segment(segment.path) != segment {
+		return nil
+	}
+	return err
+}
+
+func (o *ownFiles) hasLostEntries() bool { return o != nil && o.unreadable.Load() }
+
+// noteSnapshot must be called after each new snapshot, because the log behind it may go before the next check.
+func (o *ownFiles) noteSnapshot(file snapshotFile) {
+	if o == nil {
+		return
+	}
+	o.checking.Lock()
+	defer o.checking.Unlock()
+	if file.index >= o.newestSnapshot.index {
+		o.newestSnapshot = file
+	}
 }
 
 // checkSnapshot relies on the node removing a snapshot only if it has a later one.
@@ -169,10 +216,7 @@ func (o *ownFiles) checkSnapshot() error {
 			return nil
 		}
 	}
-	if _, err := os.Stat(o.newestSnapshot.path); !isGone(err) { // a failing disk may list a directory as empty
-		return nil
-	}
-	return fmt.Errorf("%s is gone", o.newestSnapshot.path)
+	return checkSnapshotFiles(o.newestSnapshot.dir) // a failing disk may list a directory as empty
 }
 
 // checkPlace asks for both inodes each time, because some file systems renumber them.
@@ -193,15 +237,46 @@ func (h *heldFile) checkPlace() error {
 	return nil
 }
 
-// checkContent notices a copy that has kept the inode, as cp does. The node may have written to that copy already,
-// so the mark of the previous check counts too.
-func (h *heldFile) checkContent() error {
+// segmentContent says what has become of the entries in a segment.
+type segmentContent int
+
+const (
+	contentIntact      segmentContent = iota
+	contentEmptied                    // as by truncate. Later writes leave zeros at the beginning
+	contentOverwritten                // by a copy that has kept the inode, as cp does
+)
+
+// content looks for the marks. The node may have written to a copy already, so the mark of the previous check counts too.
+func (h *heldFile) content() segmentContent {
 	newest := h.synced.Load()
-	if h.lacks(h.checked) || h.lacks(newest) {
-		return fmt.Errorf("%s was overwritten", h.path)
+	switch {
+	case newest == nil:
+		return contentIntact
+	case h.isEmptied():
+		return contentEmptied
+	case !h.lacks(h.checked) && !h.lacks(newest):
+		h.checked = newest
+		return contentIntact
+	case h.isEmptied(): // since the first look
+		return contentEmptied
 	}
-	h.checked = newest
-	return nil
+	return contentOverwritten
+}
+
+func (h *heldFile) isEmptied() bool {
+	var header [walFileHeader]byte
+	_, err := h.file.ReadAt(header[:], 0)
+	readable := err == nil || errors.Is(err, io.EOF)
+	return readable && header == [walFileHeader]byte{}
+}
+
+// markAt marks a frame that an earlier run has written.
+func (h *heldFile) markAt(offset int64) {
+	mark := &fileMark{offset: offset}
+	if _, err := h.file.ReadAt(mark.bytes[:], offset); err == nil {
+		h.synced.Store(mark)
+		h.checked = mark
+	}
 }
 
 func (h *heldFile) lacks(mark *fileMark) bool {

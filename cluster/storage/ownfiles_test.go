@@ -59,6 +59,9 @@ func (w *watchedDir) snapshot() error {
 	if err != nil {
 		return err
 	}
+	if _, err := sink.Write([]byte("state")); err != nil {
+		return err
+	}
 	return sink.Close()
 }
 

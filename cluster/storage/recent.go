@@ -24,7 +24,7 @@ const (
 
 // recentLog is a raft.LogStore that keeps the newest entries in memory. A leader reads each entry
 // again for every follower, and every node reads it to apply it. An entry is kept only when it is
-// on disk. A deletion clears them all.
+// on disk.
 type recentLog struct {
 	raft.LogStore
 
@@ -105,8 +105,14 @@ func (l *recentLog) setSlot(index uint64, log raft.Log) {
 
 func (l *recentLog) DeleteRange(low, high uint64) error {
 	l.mu.Lock()
-	clear(l.ring[:])
-	l.bytes, l.oldest = 0, 0
+	for slot := range l.ring { // the others stay, because the disk may have lost them
+		if index := l.ring[slot].Index; low <= index && index <= high {
+			l.setSlot(index, raft.Log{})
+		}
+	}
+	if high >= l.newest { // those indexes may come again
+		l.oldest = min(l.oldest, low)
+	}
 	l.replay.forgetFrom(low)
 	l.mu.Unlock()
 	return l.LogStore.DeleteRange(low, high)

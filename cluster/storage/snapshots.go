@@ -84,7 +84,32 @@ func (s *sealedSnapshots) Create(version raft.SnapshotVersion, index, term uint6
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("seal snapshot: %w", err), sink.Cancel())
 	}
-	return summedSink{sink, dir, crc32.New(castagnoli)}, nil
+	summed := summedSink{sink, dir, crc32.New(castagnoli)}
+	return &notedSink{SnapshotSink: summed, own: s.own, file: snapshotFile{index, filepath.Join(s.dir, sink.ID())}}, nil
+}
+
+// notedSink lets ownFiles watch a snapshot from its first moment.
+type notedSink struct {
+	raft.SnapshotSink
+	own   *ownFiles
+	file  snapshotFile
+	ended bool // after that, Raft's sink reports a success whatever has happened
+}
+
+// Close implements io.Closer.
+func (s *notedSink) Close() error {
+	err := s.SnapshotSink.Close()
+	if err == nil && !s.ended {
+		s.own.noteSnapshot(s.file)
+	}
+	s.ended = true
+	return err
+}
+
+// Cancel implements raft.SnapshotSink.
+func (s *notedSink) Cancel() error {
+	s.ended = true
+	return s.SnapshotSink.Cancel()
 }
 
 // List implements raft.SnapshotStore. It leaves out snapshots with a damaged meta.json, and logs
@@ -165,13 +190,13 @@ func (s *sealedSnapshots) newest() uint64 {
 	return newest
 }
 
-// snapshotFile is the content of a snapshot that ends at index.
+// snapshotFile is the directory of a snapshot that ends at index.
 type snapshotFile struct {
 	index uint64
-	path  string
+	dir   string
 }
 
-// newestPresent returns the newest snapshot that has its content, or the zero value. Unlike newest, it reports a
+// newestPresent returns the newest snapshot that has all its files, or the zero value. Unlike newest, it reports a
 // directory that can't be read.
 func (s *sealedSnapshots) newestPresent() (newest snapshotFile, err error) {
 	entries, err := os.ReadDir(s.dir)
@@ -179,12 +204,32 @@ func (s *sealedSnapshots) newestPresent() (newest snapshotFile, err error) {
 		return newest, err
 	}
 	for dir, index := range s.finishedAmong(entries) {
-		path := filepath.Join(dir, "state.bin")
-		if _, err := os.Stat(path); !isGone(err) && index > newest.index {
-			newest = snapshotFile{index, path}
+		if index > newest.index && checkSnapshotFiles(dir) == nil {
+			newest = snapshotFile{index, dir}
 		}
 	}
 	return newest, nil
+}
+
+// checkSnapshotFiles names a file of a snapshot that is gone, or has lost a part. An error of the disk proves nothing.
+func checkSnapshotFiles(dir string) error {
+	var meta raft.SnapshotMeta
+	if encoded, err := os.ReadFile(filepath.Join(dir, "meta.json")); err == nil && json.Unmarshal(encoded, &meta) != nil {
+		return fmt.Errorf("%s was emptied or overwritten", filepath.Join(dir, "meta.json"))
+	}
+	for _, file := range []struct {
+		name      string
+		leastSize int64
+	}{{"state.bin", meta.Size}, {"meta.json", 1}, {snapshotSealFile, 1}} {
+		path := filepath.Join(dir, file.name)
+		switch info, err := os.Stat(path); {
+		case isGone(err):
+			return fmt.Errorf("%s is gone", path)
+		case err == nil && info.Size() < file.leastSize:
+			return fmt.Errorf("%s was emptied or overwritten", path)
+		}
+	}
+	return nil
 }
 
 func (s *sealedSnapshots) verifySeal(meta *raft.SnapshotMeta) error {

@@ -13,6 +13,9 @@ import (
 // trialFile exists only during checkSpace. The next check removes one that a crash has left.
 const trialFile = "space.tmp"
 
+// checkSpace does what Stores.CheckSpace promises.
+func (c Config) checkSpace() error { return checkSpace(c.raftPath(), 2*uint64(c.segmentSize)) }
+
 // checkSpace reserves so many bytes in dir, as raft-wal does for a segment, and frees them again. Only that shows a
 // quota. It looks at the free space first, because a try that fails takes the last bytes for a moment.
 func checkSpace(dir string, bytes uint64) error {

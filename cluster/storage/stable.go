@@ -1,11 +1,13 @@
 package storage
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"runtime/debug"
+	"sync"
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
@@ -23,6 +25,10 @@ type checkedStable struct {
 	inner *raftboltdb.BoltStore
 	name  string // path of the store, for errors
 	fault *firstFault
+	file  *stableFile // nil until the stores watch their files
+
+	mu    sync.Mutex
+	pairs map[string][]byte // all of them, in case the file is overwritten; guarded by mu
 }
 
 // openStable opens raft/stable.db and verifies every pair in it. Without that, a damaged key
@@ -33,17 +39,19 @@ func openStable(cfg Config, fault *firstFault) (*checkedStable, error) {
 	if err := refuseLostStable(cfg); err != nil {
 		return nil, err
 	}
+	pairs := make(map[string][]byte)
 	store, err := openBolt(path, func(bucket string, key, stored []byte) error {
 		if bucket != boltStableBucket {
 			return fmt.Errorf("bucket %q has an entry: %w", bucket, ErrDamaged)
 		}
+		pairs[string(key)] = bytes.Clone(stored)
 		_, err := cutStableSum(key, stored)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &checkedStable{inner: store, name: path, fault: fault}, nil
+	return &checkedStable{inner: store, name: path, fault: fault, pairs: pairs}, nil
 }
 
 // refuseLostStable refuses to create a new stable store beside an old log or old snapshots. The
@@ -76,9 +84,20 @@ func (s *checkedStable) Close() error { return s.inner.Close() }
 // Set stores value under key, durably.
 func (s *checkedStable) Set(key, value []byte) (err error) {
 	defer s.raiseUnlessExpected(&err)
+	stored := appendStableSum(key, value)
+	if err := s.file.commit(func() error { return s.write(key, stored) }); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.pairs[string(key)] = stored
+	return nil
+}
+
+func (s *checkedStable) write(key, stored []byte) (err error) {
 	defer containDamage(s.name, &err)
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	if err := s.inner.Set(key, appendStableSum(key, value)); err != nil {
+	if err := s.inner.Set(key, stored); err != nil {
 		return fmt.Errorf("store %q in %s: %w", key, s.name, err)
 	}
 	return nil
@@ -90,7 +109,7 @@ func (s *checkedStable) Get(key []byte) (value []byte, err error) {
 	defer s.raiseUnlessExpected(&err)
 	defer containDamage(s.name, &err)
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	stored, err := s.inner.Get(key)
+	stored, err := s.read(key)
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return nil, raftboltdb.ErrKeyNotFound
 	}
@@ -101,6 +120,19 @@ func (s *checkedStable) Get(key []byte) (value []byte, err error) {
 		return nil, fmt.Errorf("read from %s: %w", s.name, err)
 	}
 	return value, nil
+}
+
+func (s *checkedStable) read(key []byte) (stored []byte, err error) {
+	if s.file.checkOverwritten() == nil {
+		return s.inner.Get(key)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	stored, found := s.pairs[string(key)]
+	if !found {
+		return nil, raftboltdb.ErrKeyNotFound
+	}
+	return bytes.Clone(stored), nil
 }
 
 // SetUint64 stores a number under key, durably.

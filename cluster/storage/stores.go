@@ -119,13 +119,20 @@ func (s *Stores) OnFault(report func(error)) {
 	}
 }
 
-// CheckFiles names a file that somebody has deleted, moved or replaced since Open, so that the next start would miss it.
-// Call it regularly. Meanwhile a failed change of the log is no fault, because the node may have the last copy of the
-// data in its memory.
+// CheckFiles names a file that somebody has deleted, moved, emptied or replaced since Open, so that the next start would
+// miss it. Call it regularly. Meanwhile a failed change of the log is no fault, because the node may have the last copy
+// of the data in its memory.
 func (s *Stores) CheckFiles() error { return s.own.check() }
+
+// HasLostDirectory reports whether the directory is gone or somebody else's. No snapshot can then be written.
+func (s *Stores) HasLostDirectory() bool { return s.own.checkDir() != nil }
 
 // NeedsSnapshot reports whether the last CheckFiles has only missed files that a new snapshot would make unnecessary.
 func (s *Stores) NeedsSnapshot() bool { return s.own != nil && s.own.incomplete.Load() }
+
+// HasLostEntries reports whether the last CheckFiles has found a file of the log emptied or overwritten. Entries
+// between the first and the last may then be unreadable, which is no fault.
+func (s *Stores) HasLostEntries() bool { return s.own.hasLostEntries() }
 
 // EndReplay frees the log entries that Open has kept in memory. Call it when they are applied.
 func (s *Stores) EndReplay() {
@@ -196,6 +203,7 @@ func (s *Stores) open(cfg Config) error {
 		return err
 	}
 	s.close = append(s.close, own.close)
+	stable.file = own.stable
 	files := &walFiles{VFS: fs.New(), steps: &watch.logSteps, own: own}
 	wal, err := openWAL(cfg.raftPath("wal"), stable, cfg, files)
 	if err != nil {
@@ -240,12 +248,15 @@ func (s *Stores) open(cfg Config) error {
 		s.Snapshots = encryptedSnapshots{snapshots, cfg.Keys.Files}
 	}
 	s.Watch = watch
-	s.CheckSpace = func() error { return checkSpace(cfg.raftPath(), 2*uint64(cfg.segmentSize)) }
+	s.CheckSpace = cfg.checkSpace
 	s.scrub = func(index uint64) (bool, error) { return scrub(snapshots, log.name, index) }
 	s.close = append(s.close, func() error {
 		watch.Stop()
 		if fault.disarm() {
 			return nil
+		}
+		if own.stable.checkOverwritten() != nil {
+			return recordLogEndInCopy(cfg, log, stable)
 		}
 		return recordLogEnd(log, stable)
 	})
@@ -337,6 +348,19 @@ func recordLogEnd(log *checkedLog, stable *checkedStable) error {
 		return fmt.Errorf("record log end: %w", err)
 	}
 	return nil
+}
+
+// recordLogEndInCopy is recordLogEnd if stable.db was overwritten. It keeps a node from starting with less than it has
+// acknowledged. bbolt has to open the file again for that.
+func recordLogEndInCopy(cfg Config, log *checkedLog, stable *checkedStable) error {
+	if err := stable.Close(); err != nil || stable.file.checkPlace() != nil {
+		return err
+	}
+	copied, err := openStable(cfg, &firstFault{})
+	if err != nil {
+		return nil // the next start refuses it for the same reason
+	}
+	return errors.Join(recordLogEnd(log, copied), copied.Close())
 }
 
 // firstFault reports the first fault. All others follow from it. Only faults between arm and

@@ -27,7 +27,7 @@ func openWAL(dir string, stable *checkedStable, cfg Config, files *walFiles) (lo
 	}
 	log, err = wal.Open(dir,
 		wal.WithMetaStore(countedMeta{meta, files.steps}),
-		wal.WithSegmentFiler(segment.NewFiler(dir, files)),
+		wal.WithSegmentFiler(walSegments{segment.NewFiler(dir, files), dir, files.own, cfg.checkSpace}),
 		wal.WithLogger(cfg.Logger.Named("wal")),
 		wal.WithSegmentSize(cfg.segmentSize))
 	if errors.Is(err, wal.ErrCorrupt) || errors.Is(err, os.ErrNotExist) {

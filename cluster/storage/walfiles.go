@@ -89,7 +89,10 @@ func (w *walFiles) Delete(dir, name string) error {
 	if err := w.own.checkDir(); err != nil {
 		return err
 	}
-	return os.Remove(path)
+	if err := os.Remove(path); !isGone(err) {
+		return err
+	}
+	return nil
 }
 
 // walFile is a segment that counts its syncs, and marks how far they reach. raft-wal writes and syncs under one lock.

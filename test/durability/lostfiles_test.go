@@ -3,11 +3,14 @@
 package durability
 
 import (
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/kit/harness"
@@ -86,4 +89,63 @@ func TestEmptiedDirectories(t *testing.T) {
 	fresh := harness.StartProtected(t, 1).Nodes[0]
 	expect(fresh, true, "", "restore", rescue, "--access", "--yes")
 	expect(fresh, true, "acknowledged", "get", "last")
+}
+
+// If this fails, a node whose log was deleted or emptied refuses changes as long as locks are held, or loses
+// acknowledged writes at its next start.
+func TestLostLogIsRepaired(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t, 1).Nodes[0]
+	var holders sync.WaitGroup
+	stop := make(chan struct{})
+	for i := range 20 {
+		job := fmt.Sprint("job", i)
+		lock := harness.Decode[wire.Granted](t, n.Acquire(t, job, nil, wire.Acquire{Holder: job, TTLMs: 600_000}))
+		holders.Go(func() {
+			for {
+				select {
+				case <-stop:
+					return
+				case <-time.After(20 * time.Millisecond):
+					if a, err := n.Try("POST", "/v1/renew/"+job, nil, wire.Renew{LeaseID: lock.LeaseID}); err != nil || a.Status != http.StatusOK {
+						t.Errorf("the renewal of %s: %v, %s", job, err, a.Body)
+						return
+					}
+				}
+			}
+		})
+	}
+	stopHolders := sync.OnceFunc(func() {
+		close(stop)
+		holders.Wait()
+	})
+	defer stopHolders()
+
+	losses := map[string]func(string) error{"deleted": os.Remove, "emptied": func(path string) error { return os.Truncate(path, 0) }}
+	for how, lose := range losses {
+		n.Put(t, how, "before", nil)
+		segments, _ := filepath.Glob(filepath.Join(n.Data(), "raft/wal/*"))
+		for _, segment := range segments {
+			if err := lose(segment); err != nil {
+				t.Fatal(err)
+			}
+		}
+		harness.Await(t, "the repair of the log that was "+how, func() bool {
+			now, _ := filepath.Glob(filepath.Join(n.Data(), "raft/wal/*"))
+			if len(now) == 0 || now[0] <= segments[len(segments)-1] || n.Metrics(t)[`troubles{kind="files-lost"}`] == 1 {
+				return false
+			}
+			a, err := n.Try("PUT", harness.KV("after-"+how), nil, "after")
+			return err == nil && a.Status/100 == 2
+		})
+	}
+	stopHolders()
+	n.Kill()
+	n.Start()
+	n.AwaitReady()
+	for how := range losses {
+		if before, after := n.Get(t, how).Body, n.Get(t, "after-"+how).Body; string(before) != "before" || string(after) != "after" {
+			t.Errorf("around the log that was %s: %s, %s", how, before, after)
+		}
+	}
 }

@@ -38,7 +38,9 @@ type Snapshotter struct {
 	Failures  atomic.Uint64 // snapshots that could not be taken
 	scrubbing scrubbing
 
-	nextRepair time.Duration // by Elapsed; owned by the goroutine of Run
+	// Owned by the goroutine of Run.
+	repairedAt  time.Duration // by Elapsed
+	repairPause time.Duration // after that
 }
 
 // Run takes snapshots until the node stops. With few writes the size of the log never asks for
@@ -55,6 +57,9 @@ func (c *Snapshotter) Run() {
 			return
 		case <-tick.C:
 		case <-c.Store.Backlog.long:
+		}
+		if c.Stores.HasLostDirectory() { // a failed snapshot would only add wrong advice to that trouble
+			continue
 		}
 		c.Scrub()
 		c.repair()
@@ -91,20 +96,27 @@ func (c *Snapshotter) TakeSnapshot() error {
 	return c.Raft.TakeSnapshot(keep)
 }
 
-// repairPause is the least time between two snapshots that are only taken because files are missing.
-const repairPause = 20 * time.Second
+// Bounds of the time between two snapshots that are only taken because files are missing. It doubles with each one.
+const (
+	minRepairPause = 2 * time.Second
+	maxRepairPause = 20 * time.Second
+)
 
-// repair makes up for segments and snapshots that somebody has deleted. A snapshot with no log behind it needs none of
-// them. The newest segment stays if an entry arrives meanwhile, so that may take several tries.
+// repair makes up for segments and snapshots that somebody has deleted or emptied. A snapshot with no log behind it needs
+// none of them. The next append ends a lost segment. If that comes during the snapshot, it takes a second one.
 func (c *Snapshotter) repair() {
-	if !c.Stores.NeedsSnapshot() || c.Elapsed() < c.nextRepair {
+	since := c.Elapsed() - c.repairedAt
+	if !c.Stores.NeedsSnapshot() || since < c.repairPause {
 		return
+	}
+	if since > 2*maxRepairPause { // a new loss
+		c.repairPause = 0
 	}
 	err := c.Raft.TakeSnapshot(raftfix.Retention{Oldest: math.MaxUint64, Limit: "files of the data directory were gone"})
 	if err != nil && !errors.Is(err, raftfix.ErrRaftShutdown) {
 		c.Log.Error("no snapshot has replaced the missing files", "error", err)
 	}
-	c.nextRepair = c.Elapsed() + repairPause
+	c.repairedAt, c.repairPause = c.Elapsed(), min(max(2*c.repairPause, minRepairPause), maxRepairPause)
 }
 
 // scrubPause is the least time between two snapshots that are only taken to get rid of erased values.

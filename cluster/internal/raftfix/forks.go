@@ -75,16 +75,12 @@ func loadMark(from *atomic.Pointer[mark]) mark {
 }
 
 func (h *history) load(stores *storage.Stores) {
-	h.loadSnapshot(stores)
+	if snapshots, err := stores.Snapshots.List(); err == nil && len(snapshots) > 0 {
+		h.snapshot.Store(&mark{index: snapshots[0].Index, term: snapshots[0].Term})
+	}
 	var entry raft.Log
 	if stores.Log.GetLog(LastCommand(stores.Log), &entry) == nil {
 		h.newest.Store(new(markOf(&entry)))
-	}
-}
-
-func (h *history) loadSnapshot(stores *storage.Stores) {
-	if snapshots, err := stores.Snapshots.List(); err == nil && len(snapshots) > 0 {
-		h.snapshot.Store(&mark{index: snapshots[0].Index, term: snapshots[0].Term})
 	}
 }
 

@@ -141,8 +141,7 @@ func (g *Raft) RemovedEntry() uint64 {
 	if stored, err := g.cfg.Stores.Log.LastIndex(); err != nil || stored >= last {
 		return 0
 	}
-	snapshots, err := g.cfg.Stores.Snapshots.List()
-	if err != nil || len(snapshots) > 0 && last <= snapshots[0].Index {
+	if _, snapshot := g.ends(); last <= snapshot.Index {
 		return 0
 	}
 	return last
@@ -171,15 +170,20 @@ func (e LogEnd) After(other LogEnd) bool {
 
 // EndOfLog returns the last entry that Raft has, in its log or in its snapshot.
 func (g *Raft) EndOfLog() LogEnd {
+	log, snapshot := g.ends()
+	if snapshot.After(log) {
+		return snapshot
+	}
+	return log
+}
+
+// ends returns where Raft's log and its newest snapshot end. That stays true if somebody deletes their files.
+func (g *Raft) ends() (log, snapshot LogEnd) {
 	stats := g.raft.Load().Stats() // Raft reveals the terms in no other way
 	read := func(name string) (end LogEnd) {
 		end.Term, _ = strconv.ParseUint(stats[name+"_term"], 10, 64)
 		end.Index, _ = strconv.ParseUint(stats[name+"_index"], 10, 64)
 		return end
 	}
-	log, snapshot := read("last_log"), read("last_snapshot")
-	if snapshot.After(log) {
-		return snapshot
-	}
-	return log
+	return read("last_log"), read("last_snapshot")
 }

@@ -206,7 +206,10 @@ func (g *Raft) TakeSnapshot(keep Retention) error {
 		return raft.ErrNothingNewToSnapshot // the leader's is being installed
 	}
 	defer g.busyWithSnapshot.Store(false)
-	defer g.history.loadSnapshot(g.cfg.Stores)
+	defer func() {
+		_, end := g.ends()
+		g.history.snapshot.Store(&mark{index: end.Index, term: end.Term})
+	}()
 	g.catchUps.setRetention(keep)
 	g.timers.settings.change(func(c *raft.Config) { c.TrailingLogs = keep.Trailing })
 	return g.raft.Load().Snapshot().Error()

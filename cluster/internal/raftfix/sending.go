@@ -158,11 +158,17 @@ func (t *guardedTransport) RequestPreVote(id raft.ServerID, to raft.ServerAddres
 	if t.node.abstains() {
 		return errAbstaining
 	}
+	if !t.node.canApplyLog() {
+		return errEntriesLost
+	}
 	return t.askVoter(votePart{id, true}, &a.Term, func() error { return t.NetworkTransport.RequestPreVote(id, to, q, a) })
 }
 
 // RequestVote implements raft.Transport.
 func (t *guardedTransport) RequestVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
+	if !t.node.canApplyLog() { // a transfer has no pre-vote
+		return errEntriesLost
+	}
 	err := t.askVoter(votePart{id, false}, &a.Term, func() error { return t.NetworkTransport.RequestVote(id, to, q, a) })
 	if err == nil && a.Granted {
 		t.node.hooks.OnVote(id, q.Term)

@@ -51,6 +51,7 @@ func (t *guardedTransport) deliverOne(call raft.RPC) {
 	switch q := call.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		limitCommit(q)
+		q.LeaderCommitIndex = t.node.lastToApply(q.LeaderCommitIndex)
 		t.skipToLog(q)
 	case *raft.RequestPreVoteRequest:
 		if t.node.isVoting(q.Term) {
@@ -60,6 +61,10 @@ func (t *guardedTransport) deliverOne(call raft.RPC) {
 	case *raft.InstallSnapshotRequest:
 		if t.hasEntriesOf(q) {
 			go skipSnapshot(call, q.Term, nil)
+			return
+		}
+		if t.node.wouldRemoveUncompared(q.LastLogIndex) {
+			go skipSnapshot(call, q.Term, errEntriesLost)
 			return
 		}
 		if !t.node.busyWithSnapshot.CompareAndSwap(false, true) {
@@ -87,7 +92,7 @@ func limitCommit(q *raft.AppendEntriesRequest) {
 // because it looks for the entry before them only in its log. It also refuses the first call if the
 // snapshot has replaced a log that ended at the same index, in another term (hashicorp/raft#697).
 func (t *guardedTransport) skipToLog(q *raft.AppendEntriesRequest) {
-	first, err := t.node.cfg.Stores.Log.FirstIndex()
+	first, err := t.node.firstToCompare()
 	if first == 0 { // the log is empty
 		first = loadMark(&t.node.history.snapshot).index + 1
 	}
@@ -109,7 +114,7 @@ func (t *guardedTransport) hasEntriesOf(q *raft.InstallSnapshotRequest) bool {
 	// A heartbeat comes first. No timeout is long enough for a follower that has never had one.
 	t.askRaft(&raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term})
 	a := t.askRaft(&raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term, PrevLogEntry: q.LastLogIndex, PrevLogTerm: q.LastLogTerm})
-	first, err := t.node.cfg.Stores.Log.FirstIndex()
+	first, err := t.node.firstToCompare()
 	return a != nil && err == nil && a.Term == q.Term && (a.Success || q.LastLogIndex < first)
 }
 
