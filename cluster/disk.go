@@ -57,6 +57,8 @@ type diskGuard struct {
 	full atomic.Pointer[string] // why the store may not grow, while this node leads; nil if it may
 
 	volatile atomic.Bool // a commit of this node, if it leads, would not be in the files of a majority
+
+	voters atomic.Pointer[voterSpaces] // as of the last round; nil unless this node leads
 }
 
 // space is the free disk space of one node.
@@ -138,6 +140,7 @@ func (g *diskGuard) run() {
 			g.updateFull()
 		} else {
 			g.full.Store(nil)
+			g.voters.Store(nil)
 			g.volatile.Store(lost != nil) // in case it leads before the next round
 		}
 		select {
@@ -232,8 +235,9 @@ func (g *diskGuard) updateFull() {
 		low = append(low, g.describe(own))
 	}
 	spaces := roster.AskAll(others, g.spaceOf)
-	g.volatile.Store(lacksFiles(append(slices.Clip(spaces), &own)))
+	all := voterSpaces{g.members.Self: &own}
 	for i, s := range spaces {
+		all[others[i].ID] = s
 		switch {
 		case s == nil:
 		case !s.fits():
@@ -242,6 +246,8 @@ func (g *diskGuard) updateFull() {
 			roomy = append(roomy, others[i])
 		}
 	}
+	g.voters.Store(&all)
+	g.volatile.Store(all.lackFiles())
 	withSpace := len(roomy)
 	if own.fits() {
 		withSpace++
@@ -266,21 +272,6 @@ func refusalMessage(volatile bool) string {
 		return "too few voters have their files: changes are refused"
 	}
 	return "too little disk space: writes are refused"
-}
-
-// lacksFiles reports whether a commit would depend on a voter that has lost its files. A silent voter is nil.
-func lacksFiles(voters []*space) bool {
-	var lost, intact int
-	for _, s := range voters {
-		switch {
-		case s == nil:
-		case s.lost:
-			lost++
-		default:
-			intact++
-		}
-	}
-	return lost > 0 && intact <= len(voters)/2
 }
 
 // transferLeadership reports whether one of the servers took over.

@@ -70,9 +70,7 @@ func (p *proposer) forwardTo(tenure context.Context, leader raftfix.Server, dead
 	f := &forwarded{tenure: tenure}
 	f.pending = p.peers.Start(leader, roster.MethodPropose, encodeForwarded(c, patience), func(reply []byte, err error) {
 		p.life.Calls.Finish(&f.Deadline)
-		decision, err := f.outcome(reply, err)
-		p.disk.explainNotReady(err)
-		done(decision, err)
+		done(f.outcome(reply, err))
 	})
 	p.life.Calls.Add(&f.Deadline, f, deadline)
 	f.withdrawIfReplaced()
@@ -209,6 +207,9 @@ func decodeReply(reply []byte) (*fsm.Decision, error) {
 	case replyError:
 		failed.Reason, failed.Unknown = Reason(d.String(maxReason)), d.Bool()
 		failed.RetryAfter = time.Duration(d.Int()) * time.Millisecond
+		if failed.Reason == NotReady && failed.RetryAfter == retryAfterLoss {
+			failed.Err = ErrFilesLost
+		}
 	default:
 		d.Fail(fmt.Errorf("response of kind %d", tag))
 	}

@@ -26,8 +26,11 @@ func (c *memberChanges) transfer(ctx context.Context, name string) error {
 		if to = slices.DeleteFunc(to, func(s raftfix.Server) bool { return NameOf(s.ID) != name }); len(to) == 0 {
 			return &Error{Reason: NoSuchMember}
 		}
+		if err := c.disk.checkSuccessor(to[0].ID); err != nil {
+			return err
+		}
 	}
-	return c.transferTo(ctx, to, raftfix.Stays)
+	return c.transferTo(ctx, c.disk.preferIntact(to), raftfix.Stays)
 }
 
 // handOver does what Node.HandOver promises. It waits for a transfer that is under way, which may fail.
@@ -37,7 +40,7 @@ func (c *memberChanges) handOver() error {
 	defer c.linger(ctx)
 	c.transfers.AwaitIdle(ctx)
 	if to := c.otherVoters(); c.members.Leads() && len(to) > 0 {
-		return c.transferTo(ctx, to, raftfix.Stops)
+		return c.transferTo(ctx, c.disk.preferIntact(to), raftfix.Stops)
 	}
 	return nil
 }

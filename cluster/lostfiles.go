@@ -7,8 +7,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
 )
 
@@ -16,12 +19,16 @@ import (
 var ErrFilesLost = errors.New("files of the data directories are gone or replaced, so the cluster refuses changes. " +
 	"Back up now with fencekv backup, and restart no node before that")
 
+// retryAfterLoss is the time by which a follower knows ErrFilesLost in the leader's refusal. Earlier releases would
+// take a reply with a further field for an unknown outcome. Callers get whole seconds.
+const retryAfterLoss = 999 * time.Millisecond
+
 // checkDurable refuses op if it would be acknowledged, and then be lost at the next start.
 func (g *diskGuard) checkDurable(op fsm.Op) error {
 	if !g.volatile.Load() || runsWithoutFiles(op.Kind()) {
 		return nil
 	}
-	return &Error{Reason: NotReady, RetryAfter: time.Second, Err: ErrFilesLost}
+	return &Error{Reason: NotReady, RetryAfter: retryAfterLoss, Err: ErrFilesLost}
 }
 
 // runsWithoutFiles reports whether a cluster that has lost its files still commits a kind of operation.
@@ -39,15 +46,94 @@ func runsWithoutFiles(kind fsm.Kind) bool {
 	return false
 }
 
-// explainNotReady adds the likely cause to the leader's refusal, because only its reason is forwarded.
-func (g *diskGuard) explainNotReady(err error) {
-	refusal, ok := errors.AsType[*Error](err)
-	if !ok || refusal.Reason != NotReady {
-		return
+// hasLostFiles reports whether this node has.
+func (g *diskGuard) hasLostFiles() bool {
+	own := g.own.Load()
+	return own != nil && own.lost
+}
+
+// checkUpload refuses a backup that this node would have to keep in its directory.
+func (g *diskGuard) checkUpload() error {
+	if !g.hasLostFiles() {
+		return nil
 	}
-	if own := g.own.Load(); own != nil && own.lost {
-		refusal.Err = ErrFilesLost
+	return &Error{Reason: Conflict, Err: fmt.Errorf(
+		"%s has lost its files. Send the backup to another node, or to a new cluster if most voters have lost theirs", NameOf(g.members.Self))}
+}
+
+// voterSpaces is what the voters have told the leader. A silent one is nil.
+type voterSpaces map[raftfix.ServerID]*space
+
+// count returns the names of the voters that have lost their files, and how many are known to have them.
+func (v voterSpaces) count() (lost []string, intact int) {
+	for _, s := range v {
+		switch {
+		case s == nil:
+		case s.lost:
+			lost = append(lost, s.name)
+		default:
+			intact++
+		}
 	}
+	slices.Sort(lost)
+	return lost, intact
+}
+
+// lackFiles reports whether a commit would depend on a voter that has lost its files.
+func (v voterSpaces) lackFiles() bool {
+	lost, intact := v.count()
+	return len(lost) > 0 && intact <= len(v)/2
+}
+
+func (v voterSpaces) hasLost(id raftfix.ServerID) bool { return v[id] != nil && v[id].lost }
+
+func (g *diskGuard) knownVoters() voterSpaces {
+	if v := g.voters.Load(); v != nil {
+		return *v
+	}
+	return nil
+}
+
+// checkRemoval refuses to remove a voter without which the cluster would begin to refuse changes. It asks the voters
+// again, because a node that is to be removed has often just handed over to this one.
+func (g *diskGuard) checkRemoval(removed raftfix.Server) error {
+	remaining := slices.DeleteFunc(g.otherVoters(), func(s raftfix.Server) bool { return s.ID == removed.ID })
+	voters := voterSpaces{g.members.Self: g.own.Load()}
+	for i, s := range roster.AskAll(remaining, g.spaceOf) {
+		voters[remaining[i].ID] = s
+	}
+	delete(voters, removed.ID)
+	if !voters.lackFiles() || !raftfix.Lists(g.members.Voters(), removed.ID) {
+		return nil
+	}
+	voters[removed.ID] = g.own.Load()
+	if removed.ID != g.members.Self {
+		voters[removed.ID] = g.spaceOf(removed)
+	}
+	if voters.lackFiles() { // it refuses them already
+		return nil
+	}
+	lost, _ := voters.count()
+	return &Error{Reason: Conflict, Err: fmt.Errorf(
+		"%s has lost its files, so without %s the cluster would refuse changes. Remove %[1]s first", lost[0], NameOf(removed.ID))}
+}
+
+// checkSuccessor refuses a transfer to a voter that has lost its files. It would refuse changes until it has handed over again.
+func (g *diskGuard) checkSuccessor(id raftfix.ServerID) error {
+	if g.knownVoters().hasLost(id) && !g.volatile.Load() {
+		return &Error{Reason: Conflict, Err: fmt.Errorf("%s has lost its files, so it should not lead", NameOf(id))}
+	}
+	return nil
+}
+
+// preferIntact leaves out the voters that have lost their files, if one of the others responds.
+func (g *diskGuard) preferIntact(voters []raftfix.Server) []raftfix.Server {
+	known := g.knownVoters()
+	intact := slices.DeleteFunc(slices.Clone(voters), func(s raftfix.Server) bool { return known.hasLost(s.ID) })
+	if slices.ContainsFunc(intact, func(s raftfix.Server) bool { return known[s.ID] != nil }) {
+		return intact
+	}
+	return voters
 }
 
 // watchFiles returns a check that names a file which the next start would miss. Only one goroutine may call it, and

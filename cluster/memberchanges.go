@@ -27,6 +27,7 @@ type memberChanges struct {
 	store     *machine.Store
 	proposer  *proposer
 	transfers *raftfix.Transfers
+	disk      *diskGuard
 	heartbeat time.Duration
 	rtt       time.Duration
 	log       hclog.Logger
@@ -254,6 +255,9 @@ func (c *memberChanges) remove(ctx context.Context, name string, by fsm.Who) err
 	}
 	if ok {
 		if err := c.checkRemaining(ctx, server.ID); err != nil {
+			return err
+		}
+		if err := c.disk.checkRemoval(server); err != nil {
 			return err
 		}
 	}

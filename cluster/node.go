@@ -123,9 +123,11 @@ func newNode(cfg Config) *Node {
 	n.changes = &memberChanges{
 		underWay: make(chan struct{}, 1),
 		life:     life, members: members, peers: peers, store: store, proposer: n.proposer,
-		transfers: n.transfers, heartbeat: heartbeat, rtt: cfg.RTT, log: log,
+		transfers: n.transfers, disk: n.disk, heartbeat: heartbeat, rtt: cfg.RTT, log: log,
 	}
-	n.departure = &duties.Departure{Life: life, Members: members, Peers: peers, Store: store, Age: n.Age, Heartbeat: heartbeat, Log: log}
+	n.departure = &duties.Departure{
+		Life: life, Members: members, Peers: peers, Store: store, Age: n.Age, LostFiles: n.disk.hasLostFiles, Heartbeat: heartbeat, Log: log,
+	}
 
 	n.commits = &duties.CommitWatch{
 		Life: life, Members: members, Store: store, Unproven: n.proposer.unproven.Load, Heartbeat: heartbeat, Log: log,

@@ -122,6 +122,9 @@ func (r *restorer) receive(from io.Reader, o RestoreOrder) (*upload, error) {
 	if o.MinEpoch > MaxMinEpoch {
 		return nil, &fsm.InvalidError{Field: "min-epoch", Problem: fmt.Sprintf("is above %d", uint64(MaxMinEpoch))}
 	}
+	if err := r.proposer.disk.checkUpload(); err != nil {
+		return nil, err
+	}
 	if !r.uploading.CompareAndSwap(false, true) {
 		return nil, &Error{Reason: Conflict, Err: errors.New("this node already takes in an image")}
 	}

@@ -54,6 +54,7 @@ type simNode struct {
 	copied   bool          // it has the data of another machine, and is no further peer
 	replica  bool          // it joins without a vote
 	hostPort string        // that it advertises; empty for its IP address
+	dir      string        // where it looks for the file of its identity; usually empty
 	free     uint64        // free bytes on its disk
 	ahead    time.Duration // of its wall clock
 	interval time.Duration // between its snapshots; 0 for simSnapshotInterval
@@ -127,7 +128,7 @@ func (net *simNet) start(name string) {
 	}
 	history, retention := int64(64), int64(3_600_000)
 	node, err := cluster.Start(cluster.Config{
-		Name: name, HTTPAddress: "http://" + name, Build: "sim", Expect: expect, Join: join, Replica: machine.replica, StorageLow: simStorageLow,
+		Name: name, Dir: machine.dir, HTTPAddress: "http://" + name, Build: "sim", Expect: expect, Join: join, Replica: machine.replica, StorageLow: simStorageLow,
 		Settings:        cluster.SettingsChange{History: &history, RequestRetentionMs: &retention},
 		SnapshotEntries: simSnapshotEntries, SnapshotInterval: cmp.Or(machine.interval, simSnapshotInterval), Logger: net.log.Named(name),
 		Parts: cluster.Parts{

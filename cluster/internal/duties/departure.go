@@ -25,7 +25,7 @@ const (
 	staying presence = iota
 	waiting          // it wants to stop, but will ask the others first
 	leaving          // it is asking the others now, or has decided to stop
-	behind           // it stays, but has not caught up with a leader
+	behind           // it stays, but has not caught up with a leader, or has lost its files
 	silent           // never sent
 )
 
@@ -43,6 +43,7 @@ type Departure struct {
 	Peers     *roster.Peers
 	Store     *machine.Store
 	Age       func() time.Duration // see Node.Age
+	LostFiles func() bool          // of this node
 	Heartbeat time.Duration
 	Log       hclog.Logger
 
@@ -83,7 +84,10 @@ func (d *Departure) Await(limit time.Duration) {
 // ServePresence responds to MethodPresence.
 func (d *Departure) ServePresence() []byte {
 	own := presence(d.own.Load())
-	if own != leaving && d.Age() > behindAge*d.unit() {
+	switch {
+	case own == waiting && d.LostFiles(): // nobody may count on it, but the others must learn that it stops too
+		own = leaving
+	case own != leaving && d.Age() > behindAge*d.unit(), own == staying && d.LostFiles():
 		own = behind
 	}
 	return roster.EncodeNumber(uint64(own))

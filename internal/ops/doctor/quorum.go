@@ -13,7 +13,7 @@ import (
 )
 
 func checkQuorum(c *Check, f *facts) string {
-	var voters, answer, ready int
+	var voters, answer, ready, lost int
 	var leader string
 	for _, n := range f.nodes {
 		if n.Member == nil || !n.Member.Voter {
@@ -26,11 +26,18 @@ func checkQuorum(c *Check, f *facts) string {
 		if n.ready {
 			ready++
 		}
+		if n.Status != nil && hasLostFiles(n) {
+			lost++
+		}
 		if n.ready && n.Status != nil {
 			leader = n.Status.LeaderName
 		}
 	}
 	majority := voters/2 + 1
+	intact := answer - lost
+	if answer < majority { // if there are commits, the silent voters are only out of reach from here
+		intact = voters - lost
+	}
 	missed := missedMoves(f)
 	switch {
 	case !f.commits() && slices.ContainsFunc(f.seen, hasLostFiles): // other advice could end the last copy of the data
@@ -52,6 +59,13 @@ func checkQuorum(c *Check, f *facts) string {
 	case !f.commits():
 		c.add(Fail, "An election takes seconds, so try again. Then check that the nodes reach each other's --raft ports, and that their disks work.",
 			"The cluster commits no writes, although it has a leader.")
+	case lost > 0 && intact < majority:
+		c.add(Fail, "Back up now, and restart no node before that.",
+			"The cluster refuses changes. Voters that have their files: %d of %d, and changes need %d.", intact, voters, majority)
+	case lost > 0:
+		c.add(Warn, "Stop no other node until all voters have their files.",
+			"Writes work. Voters that have their files: %d of %d, and changes need %d.", intact, voters, majority)
+		f.firewalled = answer < majority
 	case answer < majority:
 		c.add(Warn, "A firewall may let you reach only a load balancer. To check all nodes, run doctor on the machine of one of them.",
 			"Writes work, so the cluster has a quorum. But only %d of %d voters can be asked from here.", answer, voters)
