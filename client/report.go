@@ -324,6 +324,7 @@ func (f *follower) reportTo(r *Reporter) {
 	if use == nil { // it has only a health check
 		use = func(*Tree) error { return nil }
 	}
+	var last *treeMarks
 	f.yield = func(t *Tree, err error) bool {
 		if _, empty := errors.AsType[*NoKeysError](err); empty {
 			r.Refused(f.tree, err)
@@ -331,7 +332,11 @@ func (f *follower) reportTo(r *Reporter) {
 		if err != nil {
 			return yield(nil, err)
 		}
-		r.Trying(t)
+		marks := marksOf(t)
+		if !marks.differsOnlyInJobs(last) { // the record of apply --run must not restart the health check
+			r.Trying(t)
+		}
+		last = marks
 		if err := use(t); err != nil {
 			r.Refused(t, err)
 			return yield(nil, fmt.Errorf("refused the keys of revision %d: %w", t.Revision, err))

@@ -265,3 +265,15 @@ func TestEndOfOutageIsNoCure(t *testing.T) {
 		j.ends(0, "rolled out")
 	})
 }
+
+// If this fails, the record of a run restarts the health checks of Go programs, and hides their sickness.
+func TestRunRecordKeepsHealth(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.setPassword("")
+		for run := range 2 {
+			s.merge("{password: old, size: 1}", fmt.Sprint("--unattended --run ", run+1)).ends(wire.ExitRollout, "no database")
+			time.Sleep(time.Second)
+			s.fencekv("rollout status app/"+s.asCI, "", wire.ExitRollout, "3 refused")
+		}
+	})
+}
