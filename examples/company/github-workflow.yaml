@@ -6,7 +6,8 @@
 # - Let the environment production require an approval.
 # - Keep each rollout in a separate step that begins with exec. Cancel signals only the step's shell,
 #   and apply must get that signal to undo its change.
-# - Keep --take-over. Without it, a rollout that is stuck after an outage refuses the next merge.
+# - Keep --unattended. The leader then finishes or undoes the rollout of a killed job, and a stuck
+#   rollout doesn't refuse the next merge. So a failed job can have a live change.
 # - --run stops the rerun of an old commit, unless that is from before you added the flag. A new or
 #   renamed workflow counts from 1, so add --force-run for its first run.
 # - trailers.sh lets a commit message ask for --replace-hotfix or --accept-file. It needs the history.
@@ -43,10 +44,10 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with: {fetch-depth: 0}
-      - run: exec ./trailers.sh fencekv apply staging.target.yaml --yes --take-over --run "$RUN_NUMBER" --reason "$MESSAGE"
+      - run: exec ./trailers.sh fencekv apply staging.target.yaml --yes --unattended --run "$RUN_NUMBER" --reason "$MESSAGE"
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_STAGE }}
-      - run: ./trailers.sh fencekv diff prod.target.yaml --take-over --out prod.plan
+      - run: ./trailers.sh fencekv diff prod.target.yaml --unattended --out prod.plan
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_STAGE }}
       - uses: actions/upload-artifact@v4
@@ -58,6 +59,6 @@ jobs:
     steps:
       - uses: actions/download-artifact@v4
         with: {name: plan}
-      - run: exec fencekv apply prod.plan --take-over --run "$RUN_NUMBER" --reason "$MESSAGE"
+      - run: exec fencekv apply prod.plan --unattended --run "$RUN_NUMBER" --reason "$MESSAGE"
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_RELEASE }}

@@ -39,12 +39,12 @@ case ${1:-} in
     ;;
   stage)
     rm -f prod.plan # if staging fails, there must be nothing to release
-    from_files apply staging --yes --rollout --take-over --repeat-trial --bake "$bake" \
+    from_files apply staging --yes --rollout --unattended --repeat-trial --bake "$bake" \
       ${RUN_NUMBER:+--run "$RUN_NUMBER"} --reason "${2:?give a reason}"
     from_files diff prod --out prod.plan
     ;;
   release)
-    exec fencekv apply prod.plan --rollout --take-over --repeat-trial --stages each,25% --bake "$bake" \
+    exec fencekv apply prod.plan --rollout --unattended --repeat-trial --stages each,25% --bake "$bake" \
       ${RUN_NUMBER:+--run "$RUN_NUMBER"} --reason "${2:?give a reason}"
     ;;
   *)

@@ -38,6 +38,8 @@ func describeWinner(latest *wire.Rollout, token uint64, rollout string) string {
 	case latest == nil:
 	case latest.Token != token:
 		return fmt.Sprintf(takenOver, rollout, term.Printable(latest.Holder))
+	case latest.EndedByNode && latest.Phase == wire.PhaseRolledBack:
+		return fmt.Sprintf("%s has undone %s meanwhile", term.Printable(latest.EndedBy), rollout)
 	case latest.Failure == takenOverReason, latest.Failure == steering.Refused.Reason():
 		return fmt.Sprintf(takenOver, rollout, term.Printable(latest.EndedBy))
 	case latest.Phase == wire.PhaseRolledBack:
