@@ -144,7 +144,7 @@ func TestNodeContinuesRollout(t *testing.T) {
 
 	node.status.Store(unattended("n2"))
 	p.visit("#/keys?key=app/")
-	p.see("Continued by a node", "It will finish or undo it")
+	p.see("Continued by a node", "It will undo the change if that is bad")
 	p.seeNo("Stuck")
 	p.checkLooks("rollout-continued")
 

@@ -18,7 +18,7 @@ func checkChanges(c *Check, f *facts) string {
 	s := newestSeries(c, f)
 	refused, stuck := s.byPrefix("change_state", wire.RolloutRefused), s.byPrefix("change_state", wire.RolloutStuck)
 	lagging, dropped := s.byPrefix("consumers", "lagging"), s.byPrefix("consumers", wire.ConsumerDropped)
-	continued := s.byPrefix("rollout_continued", "")
+	continued := s.byPrefix("change_continued", "")
 	hasCauses := s["fencekv_refusal_causes"] != nil
 	warnOfCauses := func(state, ofRefusal, ofSickness string) {
 		all, sick := s.byPrefix("refusal_causes", state), s.byPrefix("sickness_causes", state)

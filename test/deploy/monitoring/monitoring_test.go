@@ -104,7 +104,7 @@ func checkTable(t *testing.T, scraped []series) {
 	served["fencekv_refusal_causes"] = true    // it has a series only while a consumer fails
 	served["fencekv_sickness_causes"] = true   // or is sick
 	served["fencekv_unseen_principals"] = true // or may not report
-	served["fencekv_rollout_continued"] = true // or while a node continues a rollout
+	served["fencekv_change_continued"] = true  // or while a node continues a rollout
 	histogramPart := regexp.MustCompile(`_(bucket|sum|count)$`)
 	for _, s := range scraped {
 		if strings.HasPrefix(s.name(), "fencekv_") {

@@ -134,9 +134,9 @@ func explainNode(r *wire.Rollout) string {
 	case r.Obstacle != "":
 		return "No node continues it, because " + term.Printable(r.Obstacle) + "\n"
 	case r.OlderNodes:
-		return "The leader should continue it, unless it is older than 0.11.0. Act only if it has been stuck for a minute\n"
+		return "The leader should continue it, unless it is older than 0.11.0. Act only if nothing changes within a minute\n"
 	case r.Unattended:
-		return "The leader should continue it. Act only if it has been stuck for a minute\n"
+		return "The leader should continue it. Act only if nothing changes within a minute\n"
 	}
 	return ""
 }

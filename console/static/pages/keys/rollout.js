@@ -157,7 +157,8 @@ export function wayOn(status, blamed = false) {
   const { rollout } = status;
   if (rollout?.phase !== "stuck") return undefined;
   if (rollout.continuedBy) {
-    return h("p", blamed ? "It is about to undo the change. " : "It will finish or undo it. ",
+    return h("p",
+      blamed ? "It is about to undo the change. " : "It will undo the change if that is bad. ",
       h("strong", "Nobody has to act."),
       " An abort, an accept or the next job still wins over the node.");
   }
@@ -170,7 +171,7 @@ function whatNodesDo({ unattended, obstacle, olderNodes }) {
   if (obstacle) return `No node continues it, because ${obstacle}.`;
   const unless = olderNodes ? ", unless it is older than 0.11.0" : "";
   return unattended &&
-    `The leader should continue it${unless}. Act only if it has been stuck for a minute.`;
+    `The leader should continue it${unless}. Act only if nothing changes within a minute.`;
 }
 
 /**
