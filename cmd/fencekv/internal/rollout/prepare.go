@@ -248,8 +248,12 @@ func (p *preparation) prepareStages(ctx context.Context, s *wire.RolloutStatus) 
 	case p.inherits, continues && (s.HeldBy == "" || len(p.stages) > 0), continues && p.takesOver && isStuckInStages(s):
 		return p.continueStages(ctx)
 	case s.HeldBy != "" && p.way != abortFirst:
-		err := fmt.Errorf("the rollout of %s has stages left, so some consumers don't have its change. Nothing was changed\n"+
-			"End it first. To see how: %s%s", s.HeldBy, trees.StatusCommand(s.HeldBy), adviseAbort(s)+p.adviseTakeOver(s))
+		advice := "End it first. To see how: " + trees.StatusCommand(s.HeldBy) + adviseAbort(s)
+		if s.HeldBy == s.Prefix && trees.IsContinued(s.Rollout) {
+			advice = trees.AdviseContinued(s)
+		}
+		err := fmt.Errorf("the rollout of %s has stages left, so some consumers don't have its change. Nothing was changed\n%s",
+			s.HeldBy, advice+p.adviseTakeOver(s))
 		if err := p.refuseForNow(err); err != nil {
 			return err
 		}
