@@ -63,6 +63,10 @@ const pageLayout = `<!doctype html>
 </html>
 `
 
+// aboutResends is on the page of each code. It is not in their texts, because responses have those as their detail.
+const aboutResends = "An error is about one copy of a request. If it has the field <code>applied</code>, " +
+	"an earlier copy took effect, even though <code>outcome</code> is <code>not_applied</code>."
+
 var backquoted = regexp.MustCompile("`([^`]+)`")
 
 // problemPage is the web page about a code, or the list of all codes. The type of each problem
@@ -78,8 +82,8 @@ func (pageHandlers) problemPage(w http.ResponseWriter, c *call.Call) error {
 	}
 	text := backquoted.ReplaceAllString(html.EscapeString(info.Text), "<code>$1</code>")
 	writePage(w, info.Title, fmt.Sprintf(
-		"<p><code>%s</code> · HTTP status %d · exit code %d</p>\n<p>%s</p>\n<p><a href=%q>All problems</a></p>\n",
-		info.Code, info.Status, info.Exit, text, wire.RouteProblems))
+		"<p><code>%s</code> · HTTP status %d · exit code %d</p>\n<p>%s</p>\n<p>%s</p>\n<p><a href=%q>All problems</a></p>\n",
+		info.Code, info.Status, info.Exit, text, aboutResends, wire.RouteProblems))
 	return nil
 }
 

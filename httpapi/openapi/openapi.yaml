@@ -38,8 +38,9 @@ info:
     - Every node takes every request.
     - Keys contain slashes. `/v1/kv/app/report` and `/v1/kv/app%2Freport` are the same key.
     - Give each write an `Idempotency-Key`. If no response comes, send it again with the same one.
-    - Errors have the schema `Problem`. Programs should look at its `code` and `outcome`. Only a
-      429 from a node that is flooded over HTTP/2 can come without a body.
+      If that is refused with the field `applied`, the write was stored before.
+    - Errors have the schema `Problem`. Programs should look at its `code`, `outcome` and `applied`.
+      Only a 429 from a node that is flooded over HTTP/2 can come without a body.
     - Nodes refuse parameters and fields that they don't know. Clients must ignore fields that they
       don't know, because later versions add some.
     - Tokens and revisions have up to 15 digits, so they need 64 bits.
@@ -684,9 +685,9 @@ paths:
         - name: Prefer
           in: header
           description: >-
-            With `respond-async, wait=5`, the status is 202 after 5 seconds of waiting. With
-            `confirm-grant`, the key of a waiter is only written by its first renewal, see
-            `keyPending`.
+            With `respond-async, wait=5`, the status is 202 after 5 seconds of waiting. Send it with
+            each wait, so that a short timeout can reveal a frozen node. With `confirm-grant`, the
+            key of a waiter is only written by its first renewal, see `keyPending`.
           schema: {type: string}
       requestBody:
         required: true
@@ -2647,9 +2648,11 @@ components:
 
         - `applied`: it took effect.
         - `replayed`: it took effect earlier, and this is the response from then.
-        - `refused`: the store refused it, and nothing changed.
-        - `not_applied`: it did not reach the store, and nothing changed.
+        - `refused`: the store refused it, and this copy changed nothing.
+        - `not_applied`: it did not reach the store, and this copy changed nothing.
         - `unknown`: it may have taken effect, or still may.
+
+        If an error has the field `applied`, an earlier copy took effect.
       schema: {type: string, x-extensible-enum: [applied, replayed, refused, not_applied, unknown]}
     Fence-Proxied:
       description: On a refusal or a batch, says that a proxy may have sent the request twice.
@@ -2740,7 +2743,9 @@ components:
         [invalid_request, unauthenticated, forbidden, removed_from_cluster, wrong_host,
          too_many_requests, internal, no_leader, not_ready, overloaded, compacted]
     WriteProblem:
-      description: The request failed. Nothing changed, unless `outcome` is `unknown`.
+      description: >-
+        The request failed. This copy changed nothing, unless `outcome` is `unknown`. If there is
+        the field `applied`, an earlier copy took effect.
       headers:
         Fence-Proxied: {$ref: '#/components/headers/Fence-Proxied'}
         Fence-Outcome: {$ref: '#/components/headers/Fence-Outcome'}
@@ -3571,7 +3576,9 @@ components:
             outcome:
               type: string
               x-extensible-enum: [not_applied, unknown]
-              description: With `unknown`, the request may have taken effect, or still may.
+              description: >-
+                With `unknown`, the request may have taken effect, or still may. `not_applied` is
+                only about this copy of it, see `applied`.
             field: {type: string, description: The part of the request that is wrong.}
             node: {type: string, description: The node that responded.}
 
@@ -3708,7 +3715,7 @@ components:
         cause: {type: string, x-extensible-enum: [issue, write, revoke, displace, restore]}
 
     AppliedAt:
-      description: When an earlier send of a refused request took effect.
+      description: An earlier copy of a refused request took effect, even if `outcome` is `not_applied`.
       type: object
       required: [revision]
       properties:

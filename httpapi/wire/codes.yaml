@@ -6,7 +6,8 @@
 # - refusal says that the store decides it. The number is its place in fsm.RefusalCodes, so a new
 #   one takes the next.
 # - title has a few words.
-# - text says what is wrong, what became of the request, and what to do over HTTP.
+# - text says what is wrong, what became of this copy of the request, and what to do over HTTP. Its
+#   help page adds that an earlier copy may have taken effect.
 # - advice says what to do on the command line, in at most 80 characters.
 # - meaning is for docs/reference/errors.md, if the first sentence of the text won't do.
 # - console says in the past tense why a request was refused. Sentences with facts of the decision
@@ -55,8 +56,8 @@
   refusal: 22
   title: Token not yours
   text: >-
-    The lock of this token belongs to another principal. Nothing was changed. Acquire the lock
-    yourself, or ask its holder to name you as a delegate.
+    The lock of this token belongs to another principal. This copy of the request changed nothing.
+    Acquire the lock yourself, or ask its holder to name you as a delegate.
   advice: Take the lock yourself, or ask its holder to name you with --delegate.
 
 - code: key_not_found
@@ -159,8 +160,8 @@
   title: Not the holder
   text: >-
     The lease has ended, or never belonged to this caller. `holder` says who holds the lock now.
-    Nothing was changed. Stop the work done under the lease, and acquire the lock again with a new
-    request ID.
+    This copy of the request changed nothing. Stop the work done under the lease, and acquire the
+    lock again with a new request ID.
   advice: Stop the work done under this lease, and take the lock again.
   meaning: The lease has expired, or never belonged to this caller.
   console: The lease had ended, or belonged to somebody else.
@@ -221,10 +222,10 @@
   title: Stale owner
   text: >-
     Somebody else got the lock after the caller, and the caller's token is too old now. `enforcedBy`
-    says who and when. The write was refused. Stop the old work. Acquire the lock again, and read
-    before writing.
+    says who and when. This copy of the write was refused. Stop the old work. Acquire the lock
+    again, and read before writing.
   advice: Stop, take the lock again, and read first.
-  meaning: Somebody else got the lock after the caller.
+  meaning: Somebody else got the lock after the caller. With the field `applied`, the write was stored before that.
 
 - code: token_retired
   status: 409
@@ -234,7 +235,7 @@
   title: Token retired
   text: >-
     The lock of this token was released, or its lease expired with a key or more than a day ago.
-    Nothing was changed. Acquire the lock again.
+    This copy of the request changed nothing. Acquire the lock again.
   advice: Take the lock again, and write with the new token.
   meaning: >-
     The lock of this token was released, or its lease expired more than a day ago. A lease with a
@@ -393,8 +394,8 @@
   refusal: 3
   title: Token not issued
   text: >-
-    The lock of this token does not cover the key, or ended long ago. Nothing was changed. Lock the
-    key, or a prefix of it that ends in a slash. Or write without a token.
+    The lock of this token does not cover the key, or ended long ago. This copy of the request
+    changed nothing. Lock the key, or a prefix of it that ends in a slash. Or write without a token.
   advice: Lock the key or a prefix of it, and write with the token of that lock.
   meaning: The lock of this token does not cover the key, or the store has forgotten the lock.
 

@@ -73,7 +73,7 @@ var codes = []CodeInfo{
 	},
 	{
 		CodeTokenNotYours, 403, 5, PlainRefusal, "Token not yours",
-		"The lock of this token belongs to another principal. Nothing was changed. Acquire the lock yourself, or ask its holder to name you as a delegate.",
+		"The lock of this token belongs to another principal. This copy of the request changed nothing. Acquire the lock yourself, or ask its holder to name you as a delegate.",
 		"Take the lock yourself, or ask its holder to name you with --delegate.",
 	},
 	{
@@ -118,7 +118,7 @@ var codes = []CodeInfo{
 	},
 	{
 		CodeNotHolder, 409, 5, Conclusive, "Not the holder",
-		"The lease has ended, or never belonged to this caller. `holder` says who holds the lock now. Nothing was changed. Stop the work done under the lease, and acquire the lock again with a new request ID.",
+		"The lease has ended, or never belonged to this caller. `holder` says who holds the lock now. This copy of the request changed nothing. Stop the work done under the lease, and acquire the lock again with a new request ID.",
 		"Stop the work done under this lease, and take the lock again.",
 	},
 	{
@@ -143,12 +143,12 @@ var codes = []CodeInfo{
 	},
 	{
 		CodeStaleOwner, 409, 5, Conclusive, "Stale owner",
-		"Somebody else got the lock after the caller, and the caller's token is too old now. `enforcedBy` says who and when. The write was refused. Stop the old work. Acquire the lock again, and read before writing.",
+		"Somebody else got the lock after the caller, and the caller's token is too old now. `enforcedBy` says who and when. This copy of the write was refused. Stop the old work. Acquire the lock again, and read before writing.",
 		"Stop, take the lock again, and read first.",
 	},
 	{
 		CodeTokenRetired, 409, 5, PlainRefusal, "Token retired",
-		"The lock of this token was released, or its lease expired with a key or more than a day ago. Nothing was changed. Acquire the lock again.",
+		"The lock of this token was released, or its lease expired with a key or more than a day ago. This copy of the request changed nothing. Acquire the lock again.",
 		"Take the lock again, and write with the new token.",
 	},
 	{
@@ -218,7 +218,7 @@ var codes = []CodeInfo{
 	},
 	{
 		CodeTokenNotIssued, 422, 5, PlainRefusal, "Token not issued",
-		"The lock of this token does not cover the key, or ended long ago. Nothing was changed. Lock the key, or a prefix of it that ends in a slash. Or write without a token.",
+		"The lock of this token does not cover the key, or ended long ago. This copy of the request changed nothing. Lock the key, or a prefix of it that ends in a slash. Or write without a token.",
 		"Lock the key or a prefix of it, and write with the token of that lock.",
 	},
 	{

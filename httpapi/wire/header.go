@@ -49,11 +49,12 @@ const (
 type Outcome string
 
 // The outcomes. A header can have any of them. In a JSON body, a refusal is not_applied, and a
-// replay is applied with "replayed":true.
+// replay is applied with "replayed":true. Refused and NotApplied are about one copy of a request:
+// Facts.Applied is set if an earlier copy took effect.
 const (
 	Applied    Outcome = "applied"     // it took effect
 	Replayed   Outcome = "replayed"    // it took effect earlier, under the same request ID
-	Refused    Outcome = "refused"     // the store refused it; nothing changed
-	NotApplied Outcome = "not_applied" // it never reached the store; nothing changed
+	Refused    Outcome = "refused"     // the store refused it; this copy changed nothing
+	NotApplied Outcome = "not_applied" // it never reached the store; this copy changed nothing
 	Unknown    Outcome = "unknown"     // it may have taken effect, or still may; send it again with the same request ID
 )

@@ -1,11 +1,13 @@
 package call
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"mime"
 	"net/http"
+	"reflect"
 	"runtime"
 	"strings"
 	"time"
@@ -180,12 +182,44 @@ func DecodeJSON(text []byte, v any) error {
 	}
 	err := jsonerror.UnmarshalKnown(text, v)
 	if wrongType, ok := errors.AsType[*jsonerror.TypeError](err); ok && wrongType.Field != "" {
-		return problem.Invalid(wrongType.Field, "must not be a JSON %s", strings.TrimSpace(wrongType.Kind+" "+wrongType.Number))
+		got := strings.TrimSpace(wrongType.Kind + " " + wrongType.Number)
+		return problem.Invalid(wrongType.Field, "must not be a JSON %s%s", got, adviseType(err))
 	}
 	if err != nil {
 		return problem.Invalid("body", "can't be read: %v", err)
 	}
 	return nil
+}
+
+// adviseType returns a sentence that says what belongs in place of a value of the wrong type, or "".
+func adviseType(err error) string {
+	cause, ok := errors.AsType[*json.UnmarshalTypeError](err)
+	if !ok {
+		return ""
+	}
+	const advice = ". Replace it with "
+	wanted := cause.Type
+	for wanted.Kind() == reflect.Pointer {
+		wanted = wanted.Elem()
+	}
+	switch wanted.Kind() {
+	case reflect.Int, reflect.Int32, reflect.Int64, reflect.Uint, reflect.Uint32, reflect.Uint64:
+		return advice + "an integer: at most 15 digits, without quotes, a sign or a decimal point"
+	case reflect.Float64:
+		return advice + "a number"
+	case reflect.Bool:
+		return advice + "true or false, without quotes"
+	case reflect.String:
+		return advice + "a string"
+	case reflect.Struct, reflect.Map:
+		return advice + "an object"
+	case reflect.Slice:
+		if wanted.Elem().Kind() == reflect.Uint8 {
+			return advice + "a string in base64"
+		}
+		return advice + "an array"
+	}
+	return ""
 }
 
 // CheckMediaType refuses any other content type than want. Browsers let every site send

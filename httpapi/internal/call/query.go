@@ -25,12 +25,21 @@ func parseQuery(raw string, known, lists []string) (url.Values, error) {
 	for name, values := range query {
 		switch {
 		case !slices.Contains(known, name):
-			return nil, problem.Invalid(problem.Truncate(name), "is not a parameter of this route")
+			return nil, problem.Invalid(problem.Truncate(name), "is not a parameter of this route%s", adviseParameter(name))
 		case len(values) > 1 && !slices.Contains(lists, name):
 			return nil, problem.Invalid(name, "appears %d times, but may appear only once", len(values))
 		}
 	}
 	return query, nil
+}
+
+// adviseParameter returns a sentence for an unknown parameter that people know from other stores, or "".
+func adviseParameter(name string) string {
+	if !strings.EqualFold(name, "ttl") && !strings.EqualFold(name, "ttlMs") {
+		return ""
+	}
+	return `. For a key with a TTL, POST {"holder":"me","ttlMs":30000,"replace":true,"value":"text"} to ` +
+		wire.RouteAcquire + `{key}. For a lock, leave out replace and value`
 }
 
 // QueryFlag returns whether a parameter is set, as in ?meta or ?meta=true.
