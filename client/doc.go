@@ -37,7 +37,8 @@
 // Use errors.As to find out what a failed call means:
 //
 //   - A refusal, for example [*StaleOwnerError] or [*LockHeldError]: the store decided against the
-//     call, and nothing changed. Every refusal contains a [*Problem] with the reasons.
+//     call. Every refusal contains a [*Problem] with the reasons. Nothing changed, unless its
+//     Applied is set: then an earlier try took effect, and only its resend was refused.
 //   - [*UnavailableError]: no node could decide, and nothing changed. Call again later.
 //   - [*UnknownError]: the call may have taken effect, or may still do so. Send it again with
 //     [UnknownError.Resend], look it up with [Client.RequestFate], or rule it out with

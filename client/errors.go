@@ -12,7 +12,8 @@ import (
 // holds the lock. Reasons that do not apply are zero. Every refusal, such as a StaleOwnerError,
 // contains a Problem.
 //
-// Use Code and not Detail to decide what to do, because codes never change.
+// Use Code and not Detail to decide what to do, because codes never change. If Applied is set, an
+// earlier try of the call took effect, even though Outcome is not_applied.
 type Problem = wire.Problem
 
 // Code identifies a decision or an error. The constants are in package httpapi/wire, and
@@ -108,8 +109,9 @@ var ErrReleased = errors.New("lease released")
 // ErrMaxRuntime is the Err of a LeaseLostError after LockOptions.MaxRuntime.
 var ErrMaxRuntime = errors.New("the maximum run time is over")
 
-// The errors below are refusals: nothing changed. They contain the Problem, so its fields can be
-// read directly. Each comment names the fields that say more.
+// The errors below are refusals: nothing changed, unless Applied says that an earlier try took
+// effect. They contain the Problem, so its fields can be read directly. Each comment names the
+// fields that say more.
 
 // StaleOwnerError means that somebody else got the lock after you. Stop the work, take the lock
 // again, and read before you write. EnforcedBy says who got the lock and when. Applied is set if an

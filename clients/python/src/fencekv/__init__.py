@@ -5,7 +5,8 @@
         lease.put("app/report", make_report())
 
 A call that fails raises RefusedError or UnavailableError if it was not applied, and
-UnknownOutcomeError if it may have been. All times are in seconds. For asyncio, use AsyncClient.
+UnknownOutcomeError if it may have been. But if the `problem` of a RefusedError has "applied", an
+earlier try took effect. All times are in seconds. For asyncio, use AsyncClient.
 """
 
 from ._async import AsyncClient, AsyncLease, AsyncLock, AsyncRegistration, AsyncWatch

@@ -55,7 +55,10 @@ class LeaseLostError(Error):
 
 
 class RefusedError(Error):
-    """The store refused the call. `code` says why, and `problem` is the node's whole response."""
+    """The store refused the call. `code` says why, and `problem` is the node's whole response.
+
+    If `problem` has "applied", an earlier try took effect, and only its resend was refused.
+    """
 
     _advice = "The page /problems/{code} of any node says what to do."
     _effect = ""  # begins the text, if the program has not made the call itself
