@@ -67,10 +67,11 @@ type Server struct {
 	stopWait     time.Duration
 	certificates *certificates // nil without TLS
 	handler      *httpapi.Handler
-	http         *http.Server // for clients
-	forwarded    *http.Server // for requests that other nodes forward
-	admin        *http.Server // for the owner of this machine
-	served       chan error   // gets the end of each server
+	http         *http.Server  // for clients
+	forwarded    *http.Server  // for requests that other nodes forward
+	admin        *http.Server  // for the owner of this machine
+	served       chan error    // gets the end of each server
+	rolloutsLeft chan struct{} // closed once the node has stopped continuing rollouts
 }
 
 // Start starts a node. It opens the HTTP listener first, because the nodes of a new cluster find each
@@ -160,7 +161,11 @@ func Start(o Options) (_ *Server, err error) {
 		go func() { s.served <- s.admin.Serve(socket) }()
 	}
 	protected.warn(s.log)
-	go s.handler.ContinueRollouts()
+	s.rolloutsLeft = make(chan struct{})
+	go func() {
+		defer close(s.rolloutsLeft)
+		s.handler.ContinueRollouts()
+	}()
 	go s.reportLoopbackNames(o)
 	go admin.checkFile(s.Node, s.log)
 	if cfg.Insecure {
@@ -287,7 +292,12 @@ func (s *Server) endRequests(limit time.Duration) error {
 	defer cancel()
 	s.Node.HandOver()
 	s.handler.Drain()
-	return errors.Join(s.http.Shutdown(ctx), s.forwarded.Shutdown(ctx), s.admin.Shutdown(ctx), s.handler.AwaitLinks(ctx))
+	err := errors.Join(s.http.Shutdown(ctx), s.forwarded.Shutdown(ctx), s.admin.Shutdown(ctx), s.handler.AwaitLinks(ctx))
+	select {
+	case <-s.rolloutsLeft:
+	case <-ctx.Done(): // their locks expire
+	}
+	return err
 }
 
 // Close stops the node at once. Requests under way get no answer.

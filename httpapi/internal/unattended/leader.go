@@ -63,7 +63,7 @@ type orphan struct {
 	refused uint64 // revision of the record with which the store has refused a run
 }
 
-// Run returns when ctx ends.
+// Run returns when ctx has ended, and all runs have released their locks.
 func (l *Leader) Run(ctx context.Context) {
 	l.running, l.ended = map[rolloutID]bool{}, make(chan *orphan, maxRuns)
 	l.waiting = map[rolloutID]*orphan{}
@@ -72,6 +72,9 @@ func (l *Leader) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
+			for range len(l.running) {
+				<-l.ended
+			}
 			return
 		case o := <-l.ended:
 			delete(l.running, o.rolloutID)

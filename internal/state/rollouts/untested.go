@@ -66,6 +66,8 @@ func (sc *scope) findUntested(status *wire.RolloutStatus, all []judged) string {
 		return caseOfFailures(status.SickServices)
 	case sc.rollout.holdsBack() || sc.rollout.isDriven(): // the driver decides how many must be healthy in the end
 		return ""
+	case status.Rollout.Unattended: // so does the leader, or a retry that comes before it
+		return ""
 	case status.Counts.Healthy == 0 && sc.isBlocked(all):
 		return caseOfFailures(status.SickServices)
 	}

@@ -74,6 +74,7 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 		fmt.Fprintf(a.Stderr, "%s applied%s\n", term.CountOf(len(p.changes), "change"), cli.AtRevision(f.Revisions, written))
 	}
 	if err != nil {
+		p.narrator.warnOfFirstWrite(err)
 		return err
 	}
 	record.Stored(written)
@@ -181,7 +182,9 @@ func (p *pipeline) end(ctx context.Context, t turn) error {
 // leaveStuck ends a run that undoes nothing.
 func (p *pipeline) leaveStuck(ctx context.Context, t turn) {
 	if t.step.Failure.IsUntested() {
-		p.recorder.markUntested(ctx, t.status)
+		if err := p.recorder.markUntested(ctx, t.status); err != nil {
+			defer p.narrator.warnOfLeader(ctx, err) // after the explanation
+		}
 	}
 	if t.step.Action == steering.Hold {
 		p.narrator.explainHold(ctx, t)

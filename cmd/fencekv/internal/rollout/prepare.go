@@ -210,8 +210,7 @@ func (p *preparation) checkSpace(ctx context.Context, plan *plans.Plan) error {
 	if p.dry { // this check needs a token, and the right to write the record
 		return nil
 	}
-	failed := p.record
-	failed.Undo(strings.Repeat("x", maxFailure))
+	failed := p.record.Padded(maxFailure)
 	ops := append(plan.Ops(p.changes), recordOp(p.prefix, &failed, client.Condition{}))
 	refusals, err := p.client.CheckUndo(ctx, p.prefix, ops, client.Fence(p.record.Token), client.Reason(p.record.Reason))
 	if err == nil && len(refusals) > 0 && plans.LacksSpace(&refusals[0]) {

@@ -45,15 +45,16 @@ func (r *recorder) writeRecord(ctx context.Context, record *records.Record) (uin
 	return r.write(ctx, record, []client.Op{client.CheckOp(r.prefix+"@rollout", client.Absent())})
 }
 
-// markUntested lets a status say why the rollout is stuck. It changes the stored record, and not that of the
-// pipeline, which may already have the next stage. s is the last status.
-func (r *recorder) markUntested(ctx context.Context, s *wire.RolloutStatus) {
+// markUntested lets a status say why the rollout is stuck, and keeps the leader from continuing it. It changes the
+// stored record, and not that of the pipeline, which may already have the next stage. s is the last status.
+func (r *recorder) markUntested(ctx context.Context, s *wire.RolloutStatus) error {
 	record, err := readRecord(ctx, r.client, r.prefix)
 	if err != nil || record.Token != r.token {
-		return
+		return err
 	}
 	record.StopUntested(rollouts.UntestedCase(s))
-	_, _ = r.writeRecord(ctx, record) // it is only shown
+	_, err = r.writeRecord(ctx, record)
+	return err
 }
 
 // readRecord returns the stored record of a prefix.

@@ -14,12 +14,13 @@ import (
 	"github.com/fencekv/fencekv/internal/state/steering"
 )
 
-// With --take-over, apply aborts a rollout in three cases:
+// With --take-over, apply aborts a rollout in these cases:
 //
 //  1. It has a new change, and a stuck rollout of its prefix holds consumers back. A record holds back only one
 //     change, so a new one on top would give the stuck values to everybody.
 //  2. It has the same change, but that rollout can never pass. See hasFailedForGood.
 //  3. It has resumed such a rollout, and has seen its change fail. See steering.Abort.
+//  4. It has a new change and --unattended, and the leader is about to undo the stuck one. See displacesUndo.
 //
 // It finds that out under the lock, and aborts after it has released the lock. The route then needs no admin right,
 // and plans don't take its writes for hotfixes.
@@ -89,6 +90,8 @@ const (
 
 func (s *setup) chooseWay(ctx context.Context, now *wire.RolloutStatus) (way, error) {
 	switch {
+	case s.displacesUndo(now):
+		return abortFirst, nil
 	case !s.takesOver || now.State != wire.RolloutStuck || now.Rollout.Stage == nil:
 		return ordinary, nil
 	case len(s.changes) > 0 && isStuckInStages(now):

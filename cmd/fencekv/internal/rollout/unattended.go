@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 
+	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/steering"
+	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
 // UnattendedFlag is no setting of a target either, because it says who watches the job.
@@ -17,7 +19,17 @@ const UnattendedFlag = "unattended"
 // inheritsRollout reports whether the run resumes a rollout that the leader would continue. It takes the leader's
 // place, so it must also take over the duty to undo.
 func (s *setup) inheritsRollout(now *wire.RolloutStatus) bool {
-	return s.unattended && len(s.changes) == 0 && now.State == wire.RolloutStuck && now.Rollout.Unattended
+	return s.unattended && len(s.changes) == 0 && isOrphan(now)
+}
+
+// displacesUndo reports whether the run's change would keep the leader from undoing a blamed one, even if that holds
+// nobody back.
+func (s *setup) displacesUndo(now *wire.RolloutStatus) bool {
+	return s.unattended && len(s.changes) > 0 && isOrphan(now) && trees.CountBlamed(now.Counts) > 0
+}
+
+func isOrphan(s *wire.RolloutStatus) bool {
+	return s.State == wire.RolloutStuck && s.Rollout.Unattended
 }
 
 // entrusts reports whether the record gets the settings with which the leader continues the run.
@@ -32,7 +44,7 @@ func (n *narrator) warnOfObstacles(ctx context.Context) {
 		return
 	}
 	if !n.entrusts() {
-		warn("the leader would not have continued it before this run either")
+		warn("the leader was not going to continue it, or a node is older than 0.11.0")
 		return
 	}
 	if n.check != "" {
@@ -50,34 +62,49 @@ func (n *narrator) warnOfObstacles(ctx context.Context) {
 	}
 }
 
-// warnOfLeader follows an undo that has failed with err. The change may then spread, although the job has failed.
+// warnOfLeader follows an end that the run has failed to store, with err. The change may then spread, although the job
+// has failed.
 func (n *narrator) warnOfLeader(ctx context.Context, err error) {
 	if !n.entrusts() || errors.Is(err, errEnded) {
 		return
 	}
-	if !isOutage(err) && n.readEntrusted(ctx) == nil {
-		return
+	if !isOutage(err) {
+		if r, err := n.readEntrusted(ctx); err == nil && r == nil {
+			return
+		}
 	}
-	cli.Notef(n.app, "warning: with --unattended, the leader continues this rollout, and may give the change to all\nTo prevent that: %s\n",
-		trees.EndCommand("abort", n.prefix, n.state.Record.Revision))
+	n.announceLeader(trees.EndCommand("abort", n.prefix, n.state.Record.Revision))
+}
+
+// warnOfFirstWrite is warnOfLeader for a run whose first write has failed with err.
+func (n *narrator) warnOfFirstWrite(err error) {
+	_, isUnknown := errors.AsType[*client.UnknownError](err)
+	isExplained := errors.Is(err, cli.ExitStatus(wire.ExitUnknown))
+	if n.entrusts() && (isUnknown || isExplained) {
+		n.announceLeader(shell.Command("fencekv rollout abort %s", n.prefix))
+	}
+}
+
+func (n *narrator) announceLeader(abort string) {
+	cli.Notef(n.app, "warning: the leader can continue this rollout, and may give the change to all\nTo prevent that: %s\n", abort)
 }
 
 // readEntrusted returns the rollout of this run if the leader would continue it, or else nil.
-func (n *narrator) readEntrusted(ctx context.Context) *wire.Rollout {
+func (n *narrator) readEntrusted(ctx context.Context) (*wire.Rollout, error) {
 	s, err := trees.ReadRollout(context.WithoutCancel(ctx), n.client, n.prefix, 1)
 	if r := s.Rollout; err == nil && r != nil && r.Token == n.state.Record.Token && r.Unattended {
-		return r
+		return r, nil
 	}
-	return nil
+	return nil, err
 }
 
-// isOvertaken reports whether a resumed run has lost its lock to somebody else. The store would refuse the undo of a
-// first run then, but not an abort.
+// isOvertaken reports whether a resumed run may have lost its lock to somebody else. The store would refuse the undo
+// of a first run then, but not an abort.
 func (p *pipeline) isOvertaken(ctx context.Context, t turn) bool {
 	if t.step.Failure != steering.LockLost && !errors.Is(t.err, errLockLost) {
 		return false
 	}
-	r := p.narrator.readEntrusted(ctx)
+	r, _ := p.narrator.readEntrusted(ctx) // without a response, that is not ruled out
 	return r == nil || r.ContinuedBy != ""
 }
 

@@ -1,6 +1,10 @@
 package records
 
-import "github.com/fencekv/fencekv/httpapi/wire"
+import (
+	"strings"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
 
 // Finish is the pipeline's own end of a rollout that has succeeded.
 func (r *Record) Finish() {
@@ -45,3 +49,10 @@ func (r *Record) sign(by Ender) { r.EndedBy, r.Author, r.Person = by.Name, by.Au
 func (r *Record) AcceptUnderLock() { r.end(wire.PhaseDone) }
 
 func (r *Record) end(phase string) { r.Phase, r.Unattended, r.Left = phase, nil, "" }
+
+// Padded returns a copy that is as large as the record gets with a failure of some length. It is for dry runs.
+func (r *Record) Padded(failure int) Record {
+	padded := *r
+	padded.Failure = strings.Repeat("x", failure)
+	return padded
+}
