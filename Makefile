@@ -73,7 +73,7 @@ test: CHOSEN = $(QUICK)
 test-long: CHOSEN = $(filter-out $(QUICK) $(EXCEPT),$(PACKAGES))
 test-all: CHOSEN = $(PACKAGES)
 
-test: ## the quick tests, and one story on three real nodes; COUNT=1 ignores cached results; RACE=1 adds the race detector, which needs a C compiler
+test: ## the quick tests, and five experiments on three real nodes; COUNT=1 ignores cached results; RACE=1 adds the race detector, which needs a C compiler
 test-long: ## simulated clusters, the command line, the data of releases, examples and the rules for the source, but not the packages in EXCEPT
 test-all: ## both, which is all that needs only Go
 test test-long test-all: $(BUILT)
