@@ -340,8 +340,8 @@ func runProcessA(url, key string) {
 
 	header := harness.Header{"Fence-Token": wire.FormatNumber(grant.Token), "Idempotency-Key": "write-of-A"}
 	answer = send(node, "PUT", "/v1/kv/"+key, header, "report of A")
-	answer.Request = nil // it has no JSON form
-	if err := json.NewEncoder(os.Stdout).Encode(answer); err != nil {
+	response := map[string]any{"Status": answer.Status, "Header": answer.Header, "Body": answer.Body}
+	if err := json.NewEncoder(os.Stdout).Encode(response); err != nil {
 		log.Fatal(err)
 	}
 }
