@@ -17,6 +17,7 @@ type pipeline struct {
 	record      records.Record
 	lock, alive *lease
 	back        []fsm.Op // undoes its change
+	node        *lease   // of the node that continues its rollout; may be nil
 }
 
 func (w *world) beginRollout(s *step) {
@@ -168,4 +169,21 @@ func (w *world) resume(s *step) {
 		r.Continue(&stuck, stuck.Policy())
 	}
 	r.Stored(w.writeRecord(p))
+}
+
+func (w *world) adopt(s *step) {
+	p := w.pipelineOf(s)
+	if len(s.args) != 2 {
+		w.failf("adopt needs a prefix and a node")
+	}
+	w.disown(s)
+	w.apply(fsm.Request{}, &fsm.SetMember{Member: fsm.Member{Name: s.args[1]}})
+	p.node = w.lock(rollouts.NodeLock(p.prefix, p.record.Token, s.args[1]))
+}
+
+func (w *world) disown(s *step) {
+	if p := w.pipelineOf(s); p.node != nil {
+		w.release(p.node)
+		p.node = nil
+	}
 }

@@ -38,6 +38,8 @@
 //	abandon PREFIX                 it gives up its locks without that
 //	untested PREFIX                the same, after it has noted why the change is untested
 //	resume PREFIX                  a new pipeline continues the stuck rollout
+//	adopt PREFIX NODE              a node continues it. That counts only if the record has {"unattended":{...}}
+//	disown PREFIX                  the node gives it up
 //
 //	status PREFIX                  prints the status with its advice. Flag: --reads=PREFIX,... for fewer rights
 //	stages PREFIX                  prints the progress of the stages
@@ -149,7 +151,7 @@ var verbs = map[string]func(*world, *step){
 	"baked": (*world).noteBake, "finish": (*world).finish, "undo": (*world).undo, "abandon": (*world).abandon,
 	"status": (*world).printStatus, "stages": (*world).printStages, "trees": (*world).printTrees, "keys": (*world).printKeys,
 	"standing": (*world).printStanding, "mute": (*world).mute, "renew": (*world).renew,
-	"untested": (*world).stopUntested, "resume": (*world).resume,
+	"untested": (*world).stopUntested, "resume": (*world).resume, "adopt": (*world).adopt, "disown": (*world).disown,
 }
 
 func (w *world) runLine(line string) {

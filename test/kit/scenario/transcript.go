@@ -57,6 +57,7 @@ type reporter struct {
 type writer struct {
 	token uint64
 	alive bool
+	node  string // that continues its rollout
 }
 
 // NewTranscript returns a Transcript of an empty store.
@@ -97,6 +98,22 @@ func (tr *Transcript) Add(at fsm.Position, entry []byte) {
 			p.alive = false
 			tr.add(event{wallMs, 0, "abandon " + prefix})
 		}
+		if !p.alive {
+			tr.addNode(prefix, p, wallMs)
+		}
+	}
+}
+
+// addNode notes when a node begins or ceases to continue a rollout.
+func (tr *Transcript) addNode(prefix string, p *writer, wallMs int64) {
+	r := rollouts.Read(tr.s, prefix)
+	if r == nil || r.ContinuedBy == p.node {
+		return
+	}
+	if p.node = r.ContinuedBy; p.node == "" {
+		tr.add(event{wallMs, 0, "disown " + prefix})
+	} else {
+		tr.add(event{wallMs, 0, "adopt " + prefix + " " + p.node})
 	}
 }
 
