@@ -36,7 +36,7 @@ func (f *Fleet) newScope(prefix string) *scope {
 }
 
 // unfinished returns the rollout of the scope, which must have one.
-func (sc *scope) unfinished() *rollout { return &rollout{sc.rollout, sc.prefix} }
+func (sc *scope) unfinished() *rollout { return &rollout{Live: sc.rollout, prefix: sc.prefix} }
 
 // judged is an instance with its verdict for one prefix.
 type judged struct {

@@ -202,6 +202,10 @@ func (f *Fleet) changesUnder(prefix string) *changes {
 type rollout struct {
 	*Live
 	prefix string
+
+	// isDriven says that a pipeline or the leader will undo it for a failure. The leader may not have begun yet, and a
+	// job that comes first must see the same. Only unfinishedAround sets it.
+	isDriven bool
 }
 
 // unfinishedAround returns the unfinished rollouts that have keys in common with some layers.
@@ -211,7 +215,8 @@ func (f *Fleet) unfinishedAround(layers ...string) (all []*rollout) {
 		if !known {
 			for prefix := range recordedAround(f.s, layer) {
 				if r := Read(f.s, prefix); r != nil && IsUnfinished(r.Phase) {
-					found = append(found, &rollout{r, prefix})
+					isDriven := IsUnderWay(r.Phase) || r.IsOrphan(f.s, prefix, time.UnixMilli(f.nowMs))
+					found = append(found, &rollout{r, prefix, isDriven})
 				}
 			}
 			f.rollouts[layer] = found

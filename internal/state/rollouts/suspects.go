@@ -185,7 +185,7 @@ func (f *Fleet) compareWith(x *failure, good version) *comparison {
 	good.revision = min(good.revision, x.began.revision)
 	mayBeLate := x.crashes > 0 || x.isSickness() // a refusal follows its cause at once
 	for _, r := range f.unfinishedAround(layers...) {
-		if r.holdsBack() || mayBeLate && r.isDriven() {
+		if r.holdsBack() || mayBeLate && r.isDriven {
 			good = good.without(r.Revision)
 		}
 	}

@@ -40,9 +40,6 @@ func (r *Live) findDriver(s *fsm.State, prefix string) (node string) {
 	return node
 }
 
-// isDriven reports whether a pipeline or a node is judging the rollout, and will undo it for a failure.
-func (r *Live) isDriven() bool { return IsUnderWay(r.Phase) || r.ContinuedBy != "" }
-
 // Principal returns in whose name a node acts. That is the author of the record's value, which the log has checked,
 // and never a field, which the author could choose. It passes like a certificate from the time of that write.
 func (r *Live) Principal(now time.Time) fsm.Who {

@@ -64,7 +64,7 @@ func (sc *scope) findUntested(status *wire.RolloutStatus, all []judged) string {
 		return wire.UntestedRelapse
 	case p.Untested:
 		return caseOfFailures(status.SickServices)
-	case sc.rollout.holdsBack() || sc.rollout.isDriven(): // the driver decides how many must be healthy in the end
+	case sc.rollout.holdsBack() || IsUnderWay(sc.rollout.Phase): // the pipeline decides how many must be healthy in the end
 		return ""
 	case status.Rollout.Unattended: // so does the leader, or a retry that comes before it
 		return ""
