@@ -18,11 +18,16 @@ type repository struct {
 	last   *fleetChange // the last merge; may be nil
 
 	isStrict bool // no exception applies
+
+	bake       time.Duration
+	unattended bool           // CI has that flag instead
+	jobs       []*fleetChange // then the last merge, and a copy for each retry that hasn't waited for it
+	records    []storedRecord // then all that the store has had, the oldest first
 }
 
 // newRepository stores the first files of a layer. It comes before the services.
 func (w *world) newRepository(layer, stages string) {
-	r := &repository{layer: layer, other: sharedLayer, stages: stages, files: settings{}}
+	r := &repository{layer: layer, other: sharedLayer, stages: stages, files: settings{}, bake: healthBake}
 	if layer == sharedLayer {
 		r.other = "cfg/web/"
 	}
@@ -36,6 +41,20 @@ func (w *world) newRepository(layer, stages string) {
 
 // drawMerges has up to three merges amid all kinds of trouble. Then the files are put right, and one run must heal.
 func (w *world) drawMerges() {
+	w.drawRepository()
+	for range drawFrom(w, 1, 1, 2, 2, 3) {
+		w.drawTroubleBetweenRuns()
+		c := w.drawMerge()
+		for range drawFrom(w, 0, 1, 1, 2, 2, 3) {
+			w.drawTroubleDuring(c)
+		}
+		w.finishMerge(c)
+	}
+	w.drawHealingMerge()
+}
+
+// drawRepository also deploys the services that follow its layer.
+func (w *world) drawRepository() {
 	names, kinds := []string{"web"}, []string{"exec", "exec", "render", "FollowConfig"}
 	layer := drawFrom(w, "cfg/web/", sharedLayer)
 	if layer == sharedLayer {
@@ -50,15 +69,6 @@ func (w *world) drawMerges() {
 	}
 	w.recover()
 	w.pass(provenAfter)
-	for range drawFrom(w, 1, 1, 2, 2, 3) {
-		w.drawTroubleBetweenRuns()
-		c := w.drawMerge()
-		for range drawFrom(w, 0, 1, 1, 2, 2, 3) {
-			w.drawTroubleDuring(c)
-		}
-		w.finishMerge(c)
-	}
-	w.drawHealingMerge()
 }
 
 func (w *world) drawTroubleBetweenRuns() {
@@ -119,13 +129,18 @@ func (w *world) drawTroubleDuring(c *fleetChange) {
 	last := strings.Count(c.method, ",") + 2
 	stage := drawFrom(w, 1, 1+w.IntN(last), last, last)
 	isOpen := func() bool { return !c.isStaged() || strings.Contains(c.output, fmt.Sprintf("stage %d of ", stage)) }
+	isOver := func() bool { return c.exited }
+	if r := w.repository; r.unattended { // the rollout may outlive its job
+		isOpen = func() bool { return !c.isStaged() || r.lastRecord().Stages.Number >= stage }
+		isOver = w.isSettled
+	}
 	hidesLoad := c.overloads && w.oneIn(2)
 	if hidesLoad { // the value has begun to act, and the store doesn't know yet
-		w.await(time.Hour, func() bool { return c.exited || !c.reachedAll.IsZero() })
+		w.await(time.Hour, func() bool { return isOver() || !c.reachedAll.IsZero() })
 		w.pass(c.failsAfter)
 		w.drawPause(healingTime)
 	} else {
-		w.await(time.Hour, func() bool { return c.exited || isOpen() })
+		w.await(time.Hour, func() bool { return isOver() || isOpen() })
 		w.drawPause(drawFrom(w, noticedWithin, noticedWithin, healthyWithin))
 	}
 	i := drawFrom(w, w.instances("")...)
@@ -143,7 +158,11 @@ func (w *world) drawTroubleDuring(c *fleetChange) {
 	case 10:
 		drawFrom(w, func() { w.stop(i, false) }, func() { w.scaleUp(i.service) }, w.drawRotation)()
 	default:
-		w.killPipeline(c)
+		if w.repository.unattended {
+			w.drawInterruption()
+		} else {
+			w.killPipeline(c)
+		}
 	}
 }
 
@@ -256,7 +275,7 @@ func (w *world) merge(c *fleetChange) *fleetChange {
 		if _, has := r.files[c.name]; has {
 			r.files[c.name] = c.value
 		}
-		c.merged, r.last = maps.Clone(r.files), c
+		c.merged, r.last, r.jobs = maps.Clone(r.files), c, []*fleetChange{c}
 		w.tell("the files have %s", r.files)
 	})
 	w.startCommand(c)
@@ -267,7 +286,10 @@ func (w *world) merge(c *fleetChange) *fleetChange {
 func (w *world) rerun() *fleetChange {
 	c := w.repository.last
 	w.await(time.Hour, func() bool { return c.exited })
-	w.locked(func() { c.orphaned, c.stages, c.output = false, nil, "" })
+	w.locked(func() {
+		c.orphaned, c.stages, c.output = false, nil, ""
+		w.repository.jobs = []*fleetChange{c}
+	})
 	w.startCommand(c)
 	return c
 }

@@ -20,6 +20,8 @@ const (
 	undoHelps       = "7, an undo for sickness leaves no more instances failing"
 	nextMergeHeals  = "8, with right files, one apply --take-over heals"
 	failureIsUndone = "9, a failed apply --take-over leaves no bad value behind"
+	orphanEnds      = "10, a rollout of apply --unattended ends without its job"
+	onlyCureHurries = "11, only a cure ends the stages early"
 )
 
 // exception names a case in which an outcome may be worse than promised. docs/understand/guarantees.md lists them.
@@ -32,9 +34,10 @@ const (
 	brokenCanary       exception = "Broken canary"
 	unreportedSickness exception = "Unreported sickness"
 	crashLoop          exception = "Crash loop"
+	falseCure          exception = "False cure"
 )
 
-var allExceptions = []exception{unprovenCure, sharedCure, brokenCanary, unreportedSickness, crashLoop, inheritedFailure}
+var allExceptions = []exception{unprovenCure, sharedCure, brokenCanary, unreportedSickness, crashLoop, inheritedFailure, falseCure}
 
 const (
 	noticedWithin = 20 * time.Second                           // three checks have failed by then
@@ -142,22 +145,21 @@ func (w *world) excuse(promise string, e exception) {
 	tally.add("exception: "+string(e), 1)
 }
 
-// checkSuccess is called when a rollout exits with 0.
-func (w *world) checkSuccess(c *fleetChange) {
+// checkSuccess is called when a rollout has exited with 0, or a node has finished it.
+func (w *world) checkSuccess(c *fleetChange, now time.Time) {
 	tally.add("checked: promise "+successIsReal, 1)
-	now := time.Now()
 	for _, part := range c.parts() {
 		isBroken := func(p *program, t time.Time) bool { return p.values.has(part) && part.sickensAt(p, t) }
 		for _, i := range w.instances(c.layer) {
-			if i.current != nil && i.wasHealthyBefore(part) && i.wasAlways(now.Add(-noticedWithin), now, isBroken) {
+			if i.current != nil && i.wasHealthyBefore(part) && !i.wasRefusingBefore(part) && i.wasAlways(now.Add(-noticedWithin), now, isBroken) {
 				w.breaks(successIsReal, "%s has broken %s for %s:\n%s", part.value, i.name, noticedWithin, c.output)
 			}
 		}
 	}
 }
 
-// checkUndoHelps is called when the command of a change has ended. It compares the values for good, because outages
-// and broken machines are the same with either, and pass.
+// checkUndoHelps is called when the command of a change has failed, or a node has undone it. It compares the values
+// for good, because outages and broken machines are the same with either, and pass.
 func (w *world) checkUndoHelps(c *fleetChange) {
 	written, undone := c.findUndo()
 	if undone.IsZero() || w.hasRefusalsSince(written) {
@@ -209,7 +211,7 @@ func (c *fleetChange) parts() (all []*fleetChange) {
 // findUndo returns when the values of a change were written, and when its last command has taken them back. The
 // second time is zero if it has not.
 func (c *fleetChange) findUndo() (written, undone time.Time) {
-	if c.code == 0 || !c.isWatched() {
+	if !c.isWatched() {
 		return written, undone
 	}
 	for name, value := range c.values() {
@@ -384,6 +386,15 @@ func (i *instance) gotAt(c *fleetChange) (at time.Time) {
 func (i *instance) wasHealthyBefore(c *fleetChange) bool {
 	got := i.gotAt(c)
 	return !got.IsZero() && i.wasAlways(got.Add(-provenAfter), got.Add(-time.Nanosecond), (*program).worksAt)
+}
+
+// wasRefusingBefore reports whether the instance got a change while it worked only because it had refused the values
+// of the store, and kept older ones. That is no health.
+func (i *instance) wasRefusingBefore(c *fleetChange) bool {
+	got := i.gotAt(c)
+	return slices.ContainsFunc(i.failures, func(f fleetFailure) bool {
+		return f.cause != nil && f.at.Before(got) && f.cause.failsAfter == atStart && i.w.valueAt(f.cause.layer+f.cause.name, c.revision-1) == f.cause.value
+	})
 }
 
 // programAt returns the program that the instance had started last at some time, or nil.

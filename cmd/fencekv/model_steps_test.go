@@ -49,7 +49,8 @@ type fleetChange struct {
 
 	reachedAll time.Time // when an overloading value has begun to act
 	firstWrite int       // how many writes the store had before its first command
-	started    time.Time // its last command
+	started    time.Time // its last command, or the one whose duty to undo that has inherited
+	pause      *pause    // of that command
 }
 
 func (c *fleetChange) isBad() bool { return c != nil && c.failsAfter != never }
@@ -122,7 +123,11 @@ func (c *fleetChange) commandLine() string {
 		bake, timeout = healthBake, healthTimeout
 	}
 	if c.merged != nil {
-		return "apply --take-over " + c.writeTarget(bake, timeout)
+		flag := "--take-over"
+		if c.w.repository.unattended {
+			flag = "--unattended"
+		}
+		return "apply " + flag + " " + c.writeTarget(c.w.repository.bake, timeout)
 	}
 	if c.target {
 		return "apply " + c.writeTarget(bake, timeout)
@@ -276,8 +281,10 @@ func (w *world) startCommand(c *fleetChange) {
 	if c.merged != nil {
 		principal = "ci"
 	}
+	pause := &pause{Delays: m.delays}
+	m.delays = pause
 	w.locked(func() {
-		c.machine, c.exited, c.started = m, false, time.Now()
+		c.machine, c.pause, c.exited, c.started = m, pause, false, time.Now()
 		w.tell("%s=%s: fencekv %s", c.name, c.value, c.commandLine())
 	})
 	w.running.Go(func() {
@@ -292,7 +299,7 @@ func (w *world) startCommand(c *fleetChange) {
 			}
 			if code == 0 && c.isWatched() {
 				w.tell("  %s: exit code 0", c.value)
-				w.checkSuccess(c)
+				w.checkSuccess(c, time.Now())
 			}
 		})
 	})
@@ -308,7 +315,9 @@ func (w *world) finish(c *fleetChange) *fleetChange {
 	}
 	w.pass(delivery)
 	w.check(func() {
-		w.checkUndoHelps(c)
+		if c.code != 0 {
+			w.checkUndoHelps(c)
+		}
 		if w.expectsRules() {
 			w.checkOutcome(c)
 		}

@@ -23,7 +23,7 @@ func TestModelOfFleet(t *testing.T) {
 	}
 	for seed := *modelSeed; seed < *modelSeed+*modelSeeds; seed++ {
 		nodes := 1
-		if seed%16 == 0 { // only these stories kill a leader
+		if seed%16 == 0 { // of the incidents, only these kill a leader
 			nodes = 3
 		}
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { inWorld(t, seed, nodes, storyOf(seed)) })
@@ -33,6 +33,9 @@ func TestModelOfFleet(t *testing.T) {
 		}
 		if seed%4 == 3 {
 			t.Run(fmt.Sprint("merges-", seed), func(t *testing.T) { inWorld(t, seed, 1, (*world).drawMerges) })
+		}
+		if seed%4 == 2 && seed > 12 { // these are long, so the default run has only one
+			t.Run(fmt.Sprint("unattended-", seed), func(t *testing.T) { inWorld(t, seed, unattendedNodes(seed), (*world).drawUnattended) })
 		}
 		if seed%4 == 1 {
 			t.Run(fmt.Sprint("health-", seed), func(t *testing.T) {

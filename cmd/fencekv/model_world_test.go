@@ -34,6 +34,7 @@ import (
 //	model_sickness_test.go    programs that run but don't work, and the checks for them
 //	model_health_test.go      drawn stories of services with a health check
 //	model_merges_test.go      drawn merges that a pipeline applies amid trouble
+//	model_unattended_test.go  drawn merges whose jobs and leaders are killed or paused, and the checks for them
 //	model_outcomes_test.go    the checks that know only what happens to the services
 
 const sharedLayer = "cfg/defaults/"
@@ -137,6 +138,11 @@ func (w *world) end() {
 	for _, c := range w.changes {
 		c.kill()
 	}
+	if w.repository != nil {
+		for _, job := range w.repository.jobs {
+			job.kill()
+		}
+	}
 }
 
 func (w *world) locked(f func()) {
@@ -183,7 +189,7 @@ func (w *world) recordWrites(prefix string, after uint64) {
 			for _, k := range e.Changes {
 				value, _ := k.Bytes()
 				replaced := w.changeOf(w.valueAt(k.Key, newestRevision))
-				w.writes = append(w.writes, storedWrite{k.Revision, k.Key, string(value), time.Now()})
+				w.writes = append(w.writes, storedWrite{k.Revision, k.Key, string(value), w.storedAt(k)})
 				w.tell("  revision %d: %s=%s", k.Revision, k.Key, value)
 				if c := w.changeOf(string(value)); c != nil && c.revision == 0 {
 					c.revision, c.written, c.replaces = k.Revision, time.Now(), replaced
@@ -211,6 +217,18 @@ func (w *world) tell(format string, args ...any) {
 	if !w.broken {
 		w.story = append(w.story, fmt.Sprintf("%6.1fs ", time.Since(w.began).Seconds())+fmt.Sprintf(format, args...))
 	}
+}
+
+// storedAt returns when a write has happened. Its watch is late if that was at a node that is paused.
+func (w *world) storedAt(k wire.WatchedKey) time.Time {
+	at, err := time.Parse(time.RFC3339, k.At)
+	if err != nil {
+		w.t.Error(err)
+	}
+	if time.Since(at) < delivery {
+		return time.Now()
+	}
+	return at
 }
 
 // expectsRules reports whether the checks run that know whom a rollout must blame and admit. They assume that

@@ -240,4 +240,30 @@ var bugs = []bug{
 		what: "a watch misses the first change after a lost connection",
 		file: "client/watch.go", old: "if e.Revision <= w.after {", new: "if e.Revision <= w.after+1 {",
 	},
+
+	{
+		what: "unattended: a node finishes a change that breaks a service, because another write hides the cause",
+		file: "internal/state/rollouts/suspects.go", old: "mayBeLate && r.isDriven", new: "mayBeLate && IsUnderWay(r.Phase)",
+	},
+	{
+		what: "unattended: a node gives a change up as untested, although its job would have waited",
+		file: "internal/state/rollouts/untested.go", old: "case status.Rollout.Unattended:", new: "case false:",
+	},
+	{
+		what: "unattended: a quick retry fails, and leaves the bad value in the store",
+		file: "cmd/fencekv/internal/rollout/pipeline.go", old: "InheritsUndo: s.inherits", new: "InheritsUndo: false",
+	},
+	{
+		what: "unattended: a node stores the phase stuck, which releases all instances",
+		file: "httpapi/internal/unattended/run.go", old: "if err := r.store(ctx, &r.live.Record); err != nil {",
+		new: "r.live.Record.Phase = r.live.Phase\n\tif err := r.store(ctx, &r.live.Record); err != nil {",
+	},
+	{
+		what: "unattended: a node takes the phase stuck for a lost lock, and never gets to the end",
+		file: "internal/state/steering/assess.go", old: "return r.ContinuedBy == d.Node", new: "return rollouts.IsUnderWay(r.Phase)",
+	},
+	{
+		what: "unattended: the stages end early for instances that work without the change",
+		file: "internal/state/rollouts/shortcut.go", old: "c.failing || !sc.awaitsCure(c)", new: "c.failing",
+	},
 }
