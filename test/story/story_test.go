@@ -3,7 +3,7 @@
 // Package story has five experiments with a late worker, on three real nodes of the built binary. It is
 // the part of make test that has real processes. To see each step and each refusal, run
 //
-//	go test -v ./test/story
+//	go test -v -count=1 ./test/story
 package story
 
 import (
@@ -74,7 +74,7 @@ func notWrittenYet(t *testing.T, nodes []*harness.Node) {
 
 	t.Log("in mode write, A can still write")
 	key = "not-written-yet/write"
-	a = acquire(t, nodes[0], key, wire.Acquire{Holder: "A", TTLMs: second, Fence: "write"})
+	a = acquire(t, nodes[0], key, wire.Acquire{Holder: "A", TTLMs: second})
 	checkApplied(t, a.put(nodes[0], "draft of A"))
 	b = acquire(t, nodes[1], key, wire.Acquire{Holder: "B", TTLMs: hour, WaitMs: minute, Fence: "write"})
 	checkApplied(t, a.put(nodes[0], "report of A"))
@@ -105,7 +105,7 @@ func crashAndRestore(t *testing.T, c *harness.Cluster) {
 	}
 	checkValue(t, c.Nodes, key, "report of B")
 
-	t.Log("the leader gets SIGKILL, and the others still refuse A and accept B")
+	t.Log("the leader gets SIGKILL, and the others still refuse A and keep the lock for B")
 	leader.Kill()
 	restart := sync.OnceFunc(func() { leader.Start(); c.AwaitReady() })
 	defer restart() // the next experiments need all nodes, even if this one fails
@@ -114,6 +114,7 @@ func crashAndRestore(t *testing.T, c *harness.Cluster) {
 		checkStale(t, a.put(n, "late report of A"), shutOutByB)
 	}
 	checkValue(t, survivors, key, "report of B")
+	checkRefused(t, survivors[0].Acquire(t, key, nil, wire.Acquire{Holder: "C", TTLMs: hour}), wire.CodeLockHeld)
 	checkApplied(t, b.put(survivors[0], "second report of B"))
 	restart()
 

@@ -343,7 +343,11 @@ func startWriteTrap(t *testing.T, n *harness.Node, arrives bool) *writeTrap {
 			return
 		}
 		if arrives {
-			forward.ServeHTTP(httptest.NewRecorder(), r)
+			answer := httptest.NewRecorder()
+			forward.ServeHTTP(answer, r)
+			if answer.Code >= http.StatusInternalServerError { // as during an election, so the worker must try again
+				panic(http.ErrAbortHandler)
+			}
 		}
 		trap.caught.Store(true)
 		<-broken.Done()

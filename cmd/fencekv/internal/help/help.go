@@ -53,7 +53,9 @@ const exitCodes = `  0        done
   7        nobody knows whether the write took effect; see fencekv request
   8        doctor has warnings, or diff --exit-code found differences
   9        a rollout has failed or is stuck
-  123-127  see fencekv lock --help and fencekv exec --help`
+  123-127  see fencekv lock --help and fencekv exec --help
+
+If an error has the line "applied before", an earlier try was stored.`
 
 // Add adds the aliases, the help topics and the layout of --help to a finished tree of commands.
 func Add(root *cobra.Command) {
