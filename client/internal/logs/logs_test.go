@@ -3,6 +3,7 @@ package logs
 import (
 	"bytes"
 	"log/slog"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -51,4 +52,34 @@ func TestWorkingLog(t *testing.T) {
 	if !strings.Contains(got, "logs_test.go:") || !strings.HasSuffix(got, " msg=shown key=1\n") || strings.Contains(got, "hidden") {
 		t.Errorf("got %q, want only the warning, with its source in this file", got)
 	}
+}
+
+// If this fails, one t.Fatal in a handler or in OnError silences the client for good.
+func TestGoexit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := Queue{OnDrop: func(int) { runtime.Goexit() }}
+		began := time.Now()
+		q.Do(runtime.Goexit)
+		if took := time.Since(began); took != 0 {
+			t.Errorf("the caller has waited for %s", took)
+		}
+		blocked := make(chan struct{})
+		q.Do(func() {
+			<-blocked
+			runtime.Goexit()
+		})
+		written := 0
+		for range maxQueued + 1 {
+			q.Do(func() {
+				written++
+				runtime.Goexit()
+			})
+		}
+		close(blocked)
+		synctest.Wait()
+		q.Do(func() { written++ })
+		if written != maxQueued+1 {
+			t.Errorf("%d messages were written, want %d", written, maxQueued+1)
+		}
+	})
 }

@@ -34,15 +34,16 @@ func (q *Queue) Do(write func()) {
 	done := make(chan struct{})
 	var isOver, isLate bool // guarded by q.mu
 	go func() {
+		defer func() { // write may call runtime.Goexit, as t.Fatal does
+			q.mu.Lock()
+			defer q.mu.Unlock()
+			isOver = true
+			close(done)
+			if isLate {
+				go q.catchUp()
+			}
+		}()
 		write()
-		q.mu.Lock()
-		isOver = true
-		mustCatchUp := isLate
-		q.mu.Unlock()
-		close(done)
-		if mustCatchUp {
-			q.catchUp()
-		}
 	}()
 	select {
 	case <-done:
@@ -71,8 +72,10 @@ func (q *Queue) enqueue(write func()) bool {
 	return true
 }
 
+// catchUp gives each function a goroutine, which that may end.
 func (q *Queue) catchUp() {
-	for write := q.next(); write != nil; write = q.next() {
+	if write := q.next(); write != nil {
+		defer func() { go q.catchUp() }()
 		write()
 	}
 }
