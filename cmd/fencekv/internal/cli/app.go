@@ -52,6 +52,8 @@ type App struct {
 	Random  func(n int) int                                                      // chooses among the locks for turns; nil for rand.IntN
 
 	Progress *term.Progress // nil unless stderr is a terminal
+
+	isFlushed bool // see FlushMessages
 }
 
 type globalFlags struct {

@@ -1,10 +1,13 @@
 package cli
 
 import (
+	"fmt"
+
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // QueueMessages keeps a blocked log from blocking cmd, if a service depends on its work. Call it again after
@@ -12,6 +15,13 @@ import (
 func QueueMessages(a *App, cmd *cobra.Command) {
 	if looksAfterService(cmd) {
 		term.QueueOutlets(a.Stdout, a.Stderr)
+		cmd.PostRunE = func(*cobra.Command, []string) error { // runs only after a success
+			if FlushMessages(a) {
+				return nil
+			}
+			fmt.Fprintln(a.Stderr, "fencekv: apart from its output, the command has succeeded")
+			return ExitStatus(wire.ExitUsage)
+		}
 	}
 }
 
@@ -27,9 +37,14 @@ func looksAfterService(cmd *cobra.Command) bool {
 	return false
 }
 
-// FlushMessages waits for the queued messages while their reader makes progress. A new SIGINT or SIGTERM ends
-// that wait.
-func FlushMessages(a *App) {
+// FlushMessages waits for the queued messages while their reader makes progress. It waits for results without a
+// limit, unless SIGINT or SIGTERM has come before. A new signal ends each wait. It returns false if a result is
+// incomplete. Only the first call does anything.
+func FlushMessages(a *App) bool {
+	if a.isFlushed {
+		return true
+	}
+	a.isFlushed = true
 	before := proc.StopSignals()
-	term.FlushOutlets(a.Stdout, a.Stderr, func() bool { return proc.StopSignals() > before })
+	return term.FlushOutlets(a.Stdout, a.Stderr, before == 0, func() bool { return proc.StopSignals() > before })
 }

@@ -183,6 +183,7 @@ type outlet struct {
 	progress *Progress
 	write    WriteFunc
 	queue    atomic.Pointer[queue] // nil until QueueOutlets
+	isStdout bool                  // it gets results, and stderr gets messages
 }
 
 // WriteFunc makes each write of an outlet to its stream.
@@ -194,18 +195,18 @@ func ConnectOutlets(stdout, stderr io.Writer, env func(string) string, write Wri
 		p = &Progress{to: stderr, screen: s}
 	}
 	seal := newSeal()
-	connect := func(stream io.Writer) *outlet {
+	connect := func(stream io.Writer, isStdout bool) *outlet {
 		screen := ScreenOf(stream, env)
 		screen.seal = seal
-		return &outlet{to: stream, screen: screen, progress: p, write: write}
+		return &outlet{to: stream, screen: screen, progress: p, write: write, isStdout: isStdout}
 	}
-	return connect(stdout), connect(stderr), p
+	return connect(stdout, true), connect(stderr, false), p
 }
 
 // Write implements io.Writer.
 func (o *outlet) Write(b []byte) (int, error) {
 	if q := o.queue.Load(); q != nil {
-		return q.write(o, b)
+		return q.write(o, b, o.isStdout)
 	}
 	if !o.screen.IsTerminal() {
 		return o.write(o.to, b)

@@ -24,12 +24,15 @@ const (
 //     and a write to a closed pipe fails at once.
 //  2. After a timeout the queue is behind. Messages don't wait until it is empty again.
 //  3. A full queue drops messages. A notice in their place counts their lines.
+//  4. A result follows rules 1 and 2. But it is never dropped, takes no room from messages, and the exit waits for it.
 type queue struct {
 	stream io.Writer // where the messages end up
 
 	mu      sync.Mutex
 	waiting []*message
-	size    int           // of their texts
+	size    int           // of their texts, without results
+	owed    int           // results that are not written yet
+	lost    bool          // the write of a result has failed, and its caller was not told
 	midLine bool          // the newest message has not ended its line
 	behind  bool          // see rule 2
 	pieces  uint64        // written so far
@@ -38,59 +41,80 @@ type queue struct {
 
 // message is a text, or the notice about dropped ones.
 type message struct {
-	to      *outlet
-	text    []byte
-	dropped int        // lines; above 0 for a notice
-	result  chan error // nil if nobody waits for it
+	to       *outlet
+	text     []byte
+	isResult bool       // see rule 4
+	dropped  int        // lines; above 0 for a notice
+	done     chan error // nil if nobody waits for it; guarded by the queue's mu
 }
 
-// write follows the three rules. It returns an error only if the write has failed in time.
-func (q *queue) write(to *outlet, text []byte) (int, error) {
-	result := q.offer(&message{to: to, text: bytes.Clone(text)})
-	if result == nil {
+func (m *message) size() int {
+	if m.isResult {
+		return 0
+	}
+	return len(m.text)
+}
+
+// write follows the rules. It returns an error only if the write has failed in time.
+func (q *queue) write(to *outlet, text []byte, isResult bool) (int, error) {
+	m := &message{to: to, text: bytes.Clone(text), isResult: isResult}
+	done := q.offer(m)
+	if done == nil {
 		return len(text), nil
 	}
 	timeout := time.NewTimer(writeTimeout)
 	defer timeout.Stop()
+	var err error
 	select {
-	case err := <-result:
-		if err != nil {
-			return 0, err
-		}
+	case err = <-done:
 	case <-timeout.C:
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		q.behind = q.emptied != nil // it may have caught up just now
+		err = q.stopWaiting(m)
+	}
+	if err != nil {
+		return 0, err
 	}
 	return len(text), nil
 }
 
-// offer queues or drops m. It returns nil if the caller must not wait for the result.
+// stopWaiting returns the error of a write that has ended just now.
+func (q *queue) stopWaiting(m *message) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	select {
+	case err := <-m.done:
+		return err
+	default:
+		q.behind, m.done = true, nil
+		return nil
+	}
+}
+
+// offer queues or drops m. It returns nil if the caller must not wait for the write.
 func (q *queue) offer(m *message) <-chan error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(m.text) == 0 {
 		return nil
 	}
-	if q.size >= maxQueued {
+	if q.size >= maxQueued && !m.isResult {
 		q.drop(m)
 		return nil
 	}
 	if !q.behind {
-		m.result = make(chan error, 1)
+		m.done = make(chan error, 1)
 	}
 	q.add(m)
-	return m.result
+	return m.done
 }
 
-// writeData never drops text, and waits for its write until ctx ends.
+// writeData waits for the write of a result until ctx ends.
 func (q *queue) writeData(ctx context.Context, to *outlet, text []byte) error {
-	m := &message{to: to, text: bytes.Clone(text), result: make(chan error, 1)}
+	m := &message{to: to, text: bytes.Clone(text), isResult: true, done: make(chan error, 1)}
 	q.mu.Lock()
 	q.add(m)
 	q.mu.Unlock()
 	select {
-	case err := <-m.result:
+	case err := <-m.done:
 		return err
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -100,7 +124,10 @@ func (q *queue) writeData(ctx context.Context, to *outlet, text []byte) error {
 // add needs mu.
 func (q *queue) add(m *message) {
 	q.waiting = append(q.waiting, m)
-	q.size += len(m.text)
+	q.size += m.size()
+	if m.isResult {
+		q.owed++
+	}
 	q.midLine = len(m.text) > 0 && !bytes.HasSuffix(m.text, []byte("\n"))
 	if q.emptied == nil {
 		q.emptied = make(chan struct{})
@@ -124,11 +151,27 @@ func (q *queue) run() {
 		if m.dropped > 0 {
 			m.text = fmt.Appendf(m.text, "fencekv: dropped %s here, because the reader of the log fell behind\n", CountOf(m.dropped, "line"))
 		}
-		err := q.writePieces(m)
-		if m.result != nil {
-			m.result <- err
-		}
+		q.finish(m, q.writePieces(m))
 	}
+}
+
+func (q *queue) finish(m *message, err error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if m.done != nil {
+		m.done <- err
+	}
+	if m.isResult {
+		q.owed--
+		q.lost = q.lost || err != nil && m.done == nil
+	}
+}
+
+// results reports whether a result is still to be written, and whether one was lost.
+func (q *queue) results() (areOwed, areLost bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.owed > 0, q.lost
 }
 
 // next removes the oldest message. It returns nil if the reader has caught up.
@@ -143,7 +186,7 @@ func (q *queue) next() *message {
 	m := q.waiting[0]
 	q.waiting[0] = nil // frees it after its write
 	q.waiting = q.waiting[1:]
-	q.size -= len(m.text)
+	q.size -= m.size()
 	return m
 }
 
@@ -172,8 +215,9 @@ func firstPiece(text []byte) []byte {
 	return text[:pieceSize]
 }
 
-// flush waits while the reader makes progress, unless giveUp says otherwise. It reports whether all is written.
-func (q *queue) flush(giveUp func() bool) bool {
+// flush waits while the reader makes progress, unless giveUp says otherwise. If it is patient, it waits for results
+// also without progress. It reports whether the queue is empty.
+func (q *queue) flush(isPatient bool, giveUp func() bool) bool {
 	q.mu.Lock()
 	emptied := q.emptied
 	q.mu.Unlock()
@@ -192,7 +236,8 @@ func (q *queue) flush(giveUp func() bool) bool {
 		if giveUp() {
 			break
 		}
-		if now := q.position(); now != last {
+		areOwed, _ := q.results()
+		if now := q.position(); now != last || isPatient && areOwed {
 			last, movedAt = now, time.Now()
 		}
 	}

@@ -27,25 +27,29 @@ func QueueOutlets(stdout, stderr io.Writer) {
 	}
 }
 
-// FlushOutlets waits for the queued messages while their readers make progress, or until giveUp returns true.
-func FlushOutlets(stdout, stderr io.Writer, giveUp func() bool) {
+// FlushOutlets waits for the queued messages while their readers make progress. If it is patient, it waits for the
+// results on stdout without a limit. All waits end when giveUp returns true. It reports whether the results are whole.
+func FlushOutlets(stdout, stderr io.Writer, isPatient bool, giveUp func() bool) bool {
 	out, errs := queueOf(stdout), queueOf(stderr)
 	var flushes sync.WaitGroup
-	if out != nil && out != errs {
-		flushes.Go(func() {
-			if !out.flush(giveUp) {
-				fmt.Fprintln(stderr, "fencekv: standard output is incomplete, because its reader fell behind")
-			}
-		})
+	if errs != nil && errs != out {
+		flushes.Go(func() { errs.flush(isPatient, giveUp) })
 	}
-	if errs != nil {
-		errs.flush(giveUp)
+	defer flushes.Wait()
+	if out == nil {
+		return true
 	}
-	flushes.Wait()
+	isEmpty := out.flush(isPatient, giveUp)
+	areOwed, areLost := out.results()
+	if areLost {
+		fmt.Fprintln(stderr, "fencekv: standard output is incomplete, because a write has failed")
+	} else if !isEmpty && out != errs {
+		fmt.Fprintln(stderr, "fencekv: standard output is incomplete, because its reader fell behind")
+	}
+	return !areOwed && !areLost
 }
 
-// WriteData writes output that is no message, so a queue must not drop it. It waits for the reader. With a queue,
-// that wait ends with ctx.
+// WriteData writes a result, and waits for the reader. With a queue, that wait ends with ctx.
 func WriteData(ctx context.Context, w io.Writer, text []byte) error {
 	if q := queueOf(w); q != nil {
 		return q.writeData(ctx, w.(*outlet), text)
@@ -54,14 +58,18 @@ func WriteData(ctx context.Context, w io.Writer, text []byte) error {
 	return err
 }
 
-// Relay is HandOver for a child's output that this process passes on. That goes through the queue, if w has one.
+// Relay is HandOver for a child's output that this process passes on. If w has a queue, that counts as messages.
 func Relay(w io.Writer) io.Writer {
 	stream := HandOver(w)
 	if queueOf(w) != nil {
-		return w
+		return relay{w.(*outlet)}
 	}
 	return stream
 }
+
+type relay struct{ to *outlet }
+
+func (r relay) Write(b []byte) (int, error) { return r.to.queue.Load().write(r.to, b, false) }
 
 func queueOf(w io.Writer) *queue {
 	if o, ok := w.(*outlet); ok {

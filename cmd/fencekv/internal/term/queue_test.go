@@ -140,12 +140,12 @@ func TestFlushWaitsForProgress(t *testing.T) {
 				log.takes <- nil
 			}
 		}()
-		expectTime(t, "with a slow reader, it", pieces*2*time.Second, func() { FlushOutlets(out, errs, never) })
+		expectTime(t, "with a slow reader, it", pieces*2*time.Second, func() { FlushOutlets(out, errs, false, never) })
 		expectText(t, long, log.catchUp())
 
 		fmt.Fprintln(errs, "last words")
-		expectTime(t, "with a blocked reader, it", flushTimeout, func() { FlushOutlets(out, errs, never) })
-		expectTime(t, "after a signal, it", flushInterval, func() { FlushOutlets(out, errs, func() bool { return true }) })
+		expectTime(t, "with a blocked reader, it", flushTimeout, func() { FlushOutlets(out, errs, false, never) })
+		expectTime(t, "after a signal, it", flushInterval, func() { FlushOutlets(out, errs, false, func() bool { return true }) })
 	})
 }
 
@@ -157,13 +157,54 @@ func TestSeparateStreams(t *testing.T) {
 		fmt.Fprintln(out, "plan")
 		fmt.Fprintln(errs, "applied")
 		expectText(t, "applied\n", log.String())
-		expectTime(t, "the exit", flushTimeout, func() { FlushOutlets(out, errs, never) })
+		expectTime(t, "the exit", flushTimeout, func() { FlushOutlets(out, errs, false, never) })
 		expectText(t, "applied\nfencekv: standard output is incomplete, because its reader fell behind\n", log.String())
 
 		out, errs = queued(newSlowLog(t), newSlowLog(t))
 		fmt.Fprintln(out, "plan")
 		fmt.Fprintln(errs, "applied")
-		expectTime(t, "with two blocked readers, the exit", flushTimeout, func() { FlushOutlets(out, errs, never) })
+		expectTime(t, "with two blocked readers, the exit", flushTimeout, func() { FlushOutlets(out, errs, false, never) })
+	})
+}
+
+// If this fails, a reader that pauses gets a part of a plan, or a part looks like the whole.
+func TestResultArrivesWhole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := newSlowLog(t)
+		out, errs := queued(log, log)
+		part := strings.Repeat("x", maxQueued)
+		expectTime(t, "the writes", writeTimeout, func() {
+			fmt.Fprint(out, part)
+			fmt.Fprint(out, part)
+			fmt.Fprint(errs, "message")
+			fmt.Fprint(errs, part)
+			fmt.Fprint(out, "end\n")
+			fmt.Fprintln(Relay(out), "of a script")
+		})
+		flush := func(what string, took time.Duration, want, isPatient bool, giveUp func() bool) {
+			t.Helper()
+			expectTime(t, what, took, func() {
+				if got := FlushOutlets(out, errs, isPatient, giveUp); got != want {
+					t.Errorf("%s says that the result is whole: %t", what, got)
+				}
+			})
+		}
+		flush("an exit for a signal", flushTimeout, false, false, never)
+		flush("an exit with a new signal", flushInterval, false, true, func() bool { return true })
+		got := make(chan string, 1)
+		time.AfterFunc(time.Hour, func() { got <- log.catchUp() })
+		flush("a patient exit", time.Hour, true, true, never)
+		const notice = "fencekv: dropped 1 line here, because the reader of the log fell behind\n"
+		expectText(t, part+part+"message"+part+"end\n"+notice, <-got)
+
+		fmt.Fprintln(errs, "message")
+		flush("an exit with only messages", flushTimeout, true, true, never)
+		log.catchUp()
+
+		fmt.Fprintln(out, "result")
+		log.takes <- io.ErrShortWrite
+		synctest.Wait()
+		flush("an exit after a late failure", writeTimeout, false, true, never)
 	})
 }
 
