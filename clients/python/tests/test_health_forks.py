@@ -92,7 +92,6 @@ class Forks(Story):
                 steps.put(lambda result=result: result)
             began.get()
             steps.put(lambda: True)
-            fork_and_await(True)
             fork_and_await(False)
             for quiet_checks in 1, 9, 10:  # the second time, it takes ten in a row
                 began.get()
@@ -103,4 +102,26 @@ class Forks(Story):
                     steps.put(lambda: True)
             fork_and_await(True)
         """
-        self.assert_service_prints(code, "1", "6", "7", "31")
+        self.assert_service_prints(code, "1", "6", "30")
+
+    def test_gate_recovers_from_coincidences(self) -> None:
+        code = """
+            gate = fencekv._fork_gate.ForkGate()
+            def check_during_fork(failure):
+                def find_failure():
+                    (call,) = fencekv._fork_gate._calls
+                    fork.start()
+                    wait_for(lambda: call.has_delayed_fork)
+                    return failure
+                fork = threading.Thread(target=lambda: os.waitpid(os.fork() or os._exit(0), 0))
+                gate.call(find_failure, 600)
+                fork.join()
+            for failure in "down", "down", "down", "down", "", "down":
+                check_during_fork(failure)
+                quiet_checks = 0
+                while not gate._delays_forks:
+                    gate.call(str, 600)
+                    quiet_checks += 1
+                print(quiet_checks)
+        """
+        self.assert_service_prints(code, "1", "10", "100", "100", "0", "1")

@@ -16,6 +16,7 @@ from . import _fork
 
 _POLL = 0.005  # seconds. A signal handler may fork, so there is no mutex
 _BACKOFF = 10
+_MAX_QUIET_CALLS = 100
 
 
 class _Call:
@@ -37,7 +38,8 @@ class ForkGate:
     forks. So once a fork has waited in vain, none waits until a call has ended without a fork.
 
     If a service has several workers, another one often serves the check. So each further wait in
-    vain multiplies the number of calls in a row that must end without a fork.
+    vain multiplies the number of calls in a row that must end without a fork, up to a limit. The
+    failure may also be a coincidence, so a call that passes while a fork waits resets that number.
     """
 
     def __init__(self) -> None:
@@ -61,8 +63,11 @@ class ForkGate:
                 self._quiet_calls = 0
             if call.has_delayed_fork and not has_passed:
                 # An early failure counts too, because the check may have a shorter timeout.
-                self._quiet_calls_needed = max(1, _BACKOFF * self._quiet_calls_needed)
+                needed = max(1, _BACKOFF * self._quiet_calls_needed)
+                self._quiet_calls_needed = min(needed, _MAX_QUIET_CALLS)
                 self._delays_forks = False
+            elif call.has_delayed_fork:
+                self._quiet_calls_needed = 0
             elif self._quiet_calls >= self._quiet_calls_needed:
                 self._delays_forks = True
 
