@@ -27,6 +27,10 @@ START = """
     def wait_for(condition):
         while not condition():
             time.sleep(0.01)
+    def warn(*args):  # in a thread of the client
+        thread = fencekv._fork.thread(lambda: fencekv._log.warning(*args))
+        thread.start()
+        thread.join()
     def await_report(**fields):
         reports = lambda: [e.json() for e in kv.tree(f"rollouts/{key}/@consumers/").values()]
         wait_for(lambda: any(fields.items() <= report.items() for report in reports()))
@@ -112,10 +116,10 @@ class BlockedLog(Story):
         code = """
             fencekv._relay.LIMIT = 3
             log = os.fdopen(block())
-            fencekv._log.warning("first")
+            warn("first")
             wait_for(lambda: not fencekv._log._own_relay()._queue)
             for n in range(5):
-                fencekv._log.warning("line %d", n)
+                warn("line %d", n)
             lines = filter(None, map(str.strip, log))
             for _ in range(5):
                 print(next(lines))
@@ -134,7 +138,7 @@ class BlockedLog(Story):
             logging.getLogger().addHandler(Slow())
             def log(name):
                 for n in range(2):
-                    fencekv._log.warning("%s %d", name, n)
+                    warn("%s %d", name, n)
             child = multiprocessing.get_context("fork").Process(target=log, args=["child"])
             child.start()
             child.join()
@@ -155,6 +159,24 @@ class BlockedLog(Story):
             os._exit(0)
         """
         self.assert_parts_print([code], "fencekv WARNING _health_check __init__ MainThread alice")
+
+    def test_filter_finds_the_thread_local_of_the_programs_call(self) -> None:
+        code = """
+            fencekv._health.DELAY = 1
+            request = threading.local()
+            request.user = "alice"
+            logging.basicConfig(stream=sys.stdout, format="%(module)s %(user)s")
+            logging.root.handlers[0].addFilter(lambda r: setattr(r, "user", request.user) or True)
+            kv.config(key + "/", health=int, healthy_within=1).close()
+            def use(tree):
+                if tree[key + "/n"].json() == 1:
+                    kv.put(key + "/n", "2")
+                    raise KeyError
+            trees = kv.follow(key + "/", report=use)
+            next(trees)
+            trees.close()
+        """
+        self.assert_parts_print([code], "_health_check alice", "_consumer alice")
 
     def test_no_other_module_has_a_logger(self) -> None:
         files = Path(fencekv.__file__).parent.glob("*.py")

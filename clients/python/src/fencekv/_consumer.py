@@ -164,7 +164,7 @@ def _try(use: Callable[[Tree], object], tree: Tree) -> str:
     try:
         use(tree)
     except Exception as error:
-        _log.warning("the keys of revision %d are refused: %r", tree.revision, error)
+        _log.warning_of_follower("the keys of revision %d are refused: %r", tree.revision, error)
         return reason_for(error)
     return ""
 
@@ -196,7 +196,9 @@ class _Admission:
         except Error as error:
             if not self._failing:
                 prefix = self._query["prefix"]
-                _log.warning("the follower of %r is cut off from the cluster: %s", prefix, error)
+                _log.warning_of_follower(
+                    "the follower of %r is cut off from the cluster: %s", prefix, error
+                )
             self._failing = True
             self._ask_later(tree, [], next(self._pauses))
             return None

@@ -164,7 +164,9 @@ def _read_patiently(read: Callable[[str], _T], prefix: str) -> _T:
             return read(prefix)
         except (UnavailableError, CompactedError) as error:
             if not warned:
-                _log.warning("the follower of %r is cut off from the cluster: %s", prefix, error)
+                _log.warning_of_follower(
+                    "the follower of %r is cut off from the cluster: %s", prefix, error
+                )
             warned = True
             _cancel.sleep(next(pauses))
 

@@ -42,6 +42,11 @@ def thread(function: Callable[[], object], name: str = "fencekv") -> threading.T
     return threading.Thread(target=run, name=name, daemon=True)
 
 
+def is_own_thread() -> bool:
+    """Report whether the client has started what is running, rather than a call of the program."""
+    return _owner.get() is not None
+
+
 def halt_if_inherited() -> None:
     """Never return in the copy of a parent's thread.
 

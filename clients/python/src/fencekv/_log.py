@@ -1,4 +1,8 @@
-"""The client's only way to its logger. A blocked log holds up no renewal and no report."""
+"""The client's only way to its logger. A blocked log holds up no renewal and no report.
+
+The client's threads relay their messages. A call of the program writes its own, because the log's
+filters may need the thread-locals of that call.
+"""
 
 from __future__ import annotations
 
@@ -29,6 +33,12 @@ def warning(message: str, *args: object) -> None:
     _send(logging.WARNING, message, args, False)
 
 
+def warning_of_follower(message: str, *args: object) -> None:
+    """Warn in the program's loop, which rollouts wait for. So this relays if the log is blocked."""
+    is_blocked = _own_relay().is_behind or _lacks_room(logging.WARNING)
+    _send(logging.WARNING, message, args, False, is_blocked)
+
+
 def exception(message: str, *args: object) -> None:
     _send(logging.ERROR, message, args, True)
 
@@ -38,10 +48,15 @@ def relay_to_on_error() -> Relay:
     return Relay(partial(warning, "on_error was blocked, and has missed %d errors"))
 
 
-def _send(level: int, message: str, args: tuple[object, ...], has_exception: bool) -> None:
+def _send(
+    level: int, message: str, args: tuple[object, ...], has_exception: bool, relays: bool = False
+) -> None:
     if _logger.isEnabledFor(level):
         record = _new_record(level, message, args, sys.exc_info() if has_exception else None)
-        _own_relay().send(partial(_write, record))
+        if relays or _fork.is_own_thread():
+            _own_relay().send(partial(_write, record))
+        else:
+            _logger.handle(record)
 
 
 def _new_record(
@@ -76,10 +91,14 @@ def _write(record: logging.LogRecord) -> None:
     A blocked write would keep the locks of the handler and the stream, which the exit needs. With
     gevent, it would stop all threads.
     """
-    while any(_is_full(handler) for handler in _handlers() if handler.level <= record.levelno):
+    while _lacks_room(record.levelno):
         time.sleep(_POLL)
         _fork.halt_if_inherited()
     _logger.handle(record)
+
+
+def _lacks_room(level: int) -> bool:
+    return any(_is_full(handler) for handler in _handlers() if handler.level <= level)
 
 
 def _handlers() -> Iterator[logging.Handler]:

@@ -33,7 +33,7 @@ class Relay:
         self._on_drops = on_drops  # runs in the thread, when the receiver has caught up
         self._queue: deque[tuple[Callable[[], object], queue.SimpleQueue[None]]] = deque()
         self._delivering = threading.Lock()  # nobody waits for it
-        self._is_behind = False
+        self.is_behind = False
         self._dropped = 0
         self._progress_at = time.monotonic()
 
@@ -46,11 +46,11 @@ class Relay:
         self._queue.append((partial(contextvars.copy_context().run, deliver), done))
         if not self._delivering.locked():
             self._start()
-        if not self._is_behind:
+        if not self.is_behind:
             try:
                 done.get(timeout=WAIT)
             except queue.Empty:
-                self._is_behind = True
+                self.is_behind = True
             _fork.halt_if_inherited()
 
     def flush(self) -> None:
@@ -84,7 +84,7 @@ class Relay:
         if dropped := self._dropped:
             self._dropped -= dropped
             self._deliver(partial(self._on_drops, dropped))
-        self._is_behind = False
+        self.is_behind = False
 
     def _deliver(self, deliver: Callable[[], object]) -> None:
         self._progress_at = time.monotonic()

@@ -55,7 +55,7 @@ class Watch:
                 if step == "fail":
                     raise final_error(cause) from cause.__cause__
                 if (failures := failures + 1) == len(endpoints) + 1:
-                    _log.warning(
+                    _log.warning_of_follower(
                         "the watch of %r is cut off from the cluster: %s", self._prefix, failure
                     )
                 if not isinstance(failure, Skipped):

@@ -87,9 +87,9 @@ final class FencedDataSource implements DataSource {
     String subject = "the guard of " + Json.quote(lease.resource());
     try {
       guard.gaps().stream().filter(loggedGaps::add)
-          .forEach(gap -> Log.warnInCall(subject + " has a gap: " + gap));
+          .forEach(gap -> Log.warn(subject + " has a gap: " + gap));
     } catch (SQLException | RuntimeException e) {
-      Log.warnInCall(subject + " could not be checked", e);
+      Log.warn(subject + " could not be checked", e);
     }
   }
 
@@ -142,7 +142,7 @@ final class FencedDataSource implements DataSource {
         logGaps();
       }
     } catch (SQLException | RuntimeException e) { // must not make finished work look failed
-      Log.warnInCall("the database may accept " + describeToken()
+      Log.warn("the database may accept " + describeToken()
           + " until the next holder registers", e);
     }
   }

@@ -71,7 +71,7 @@ final class JobRunner {
         lease.close();
       } catch (LeaseLostException e) {
         if (failure == null) { // the record decides, even if the lease has ended since
-          Log.warnInCall(lease + " has ended before its release", e);
+          Log.warn(lease + " has ended before its release", e);
         } else {
           failure.addSuppressed(e);
         }

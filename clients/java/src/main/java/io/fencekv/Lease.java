@@ -182,7 +182,7 @@ public final class Lease extends KeyWriter implements AutoCloseable {
       Cleanup.run(() -> caller.run(Call.release(grant.json())));
     } catch (FencekvException e) {
       if (!Term.ENDS_LEASE.contains(e.lastCode()) || e.outcome() == Outcome.UNKNOWN) {
-        Log.warnInCall(this + " may stay locked until it expires", e); // the work itself is done
+        Log.warn(this + " may stay locked until it expires", e); // the work itself is done
       } else if (held) {
         throw new LeaseLostException(resource(), token(), "its release got " + e.lastCode());
       }

@@ -141,7 +141,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
           throw e;
         }
         if (options.hasManualReady()) { // frameworks drop what is logged early in their startup
-          cacheFlaw.ifPresent(Log::warn);
+          cacheFlaw.ifPresent(Log::warnAside);
           reporter.repeatWarning();
         }
         reporter.markStarted();
@@ -359,8 +359,8 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     if (refusal == null || !Objects.equals(next.document(), refusal.document())
         || !next.reason().equals(refusal.reason())) {
       Throwable why = Objects.requireNonNullElse(next.error().getCause(), next.error());
-      Log.warn("the configuration of revision " + newest.position().revision() + " is refused: "
-          + Text.reason(why));
+      long revision = newest.position().revision();
+      Log.warnAside("the configuration of revision " + revision + " is refused", why);
     }
     refusal = next;
   }

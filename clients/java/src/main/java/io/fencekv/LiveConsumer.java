@@ -162,7 +162,7 @@ public final class LiveConsumer<T> implements Supplier<T>, AutoCloseable {
 
   private void refuse(Tree tree, Throwable why) {
     refusal = new DocumentException(prefix, "has keys that the program refuses", why);
-    Log.warn("the keys of revision " + tree.position().revision() + " are refused", why);
+    Log.warnAside("the keys of revision " + tree.position().revision() + " are refused", why);
   }
 
   private void end() {

@@ -12,19 +12,16 @@ final class Log {
   }
 
   static void warn(String what) {
+    send(what, null);
+  }
+
+  /** Is for a warning that a report or other work waits for, in whichever thread it arises. */
+  static void warnAside(String what) {
     writeAside(what, null);
   }
 
-  /**
-   * Is for a warning that can hold up only the program's own call. It is written in that thread,
-   * so that the log shows its context, such as the request.
-   */
-  static void warnInCall(String what) {
-    write(what, null);
-  }
-
-  static void warnInCall(String what, Throwable why) {
-    warnInCall(what + ": " + Text.reason(why));
+  static void warnAside(String what, Throwable why) {
+    warnAside(what + ": " + Text.reason(why));
   }
 
   /** Calls the user's listener, whose failure must not end the client's work. */
@@ -37,7 +34,16 @@ final class Log {
   }
 
   static void listenerFailed(Throwable why) {
-    writeAside("a listener has failed", why);
+    send("a listener has failed", why);
+  }
+
+  /** A call of the program writes in its thread, so that the log shows its context. */
+  private static void send(String what, Throwable failure) {
+    if (Thread.currentThread() instanceof OwnThread) {
+      writeAside(what, failure);
+    } else {
+      write(what, failure);
+    }
   }
 
   private static void writeAside(String what, Throwable failure) {

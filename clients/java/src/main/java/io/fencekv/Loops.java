@@ -26,7 +26,7 @@ final class Loops {
         Failure.class, Failure.Kind.class, Retries.class, Retries.Round.class, Retries.State.class,
         Retries.Step.class, Connection.class, Connection.Framing.class, Head.class, Json.class,
         JsonParser.class, Pace.class, Registration.class, Stay.class, Traffic.class,
-        Cleanup.class, LogQueue.class);
+        Cleanup.class, LogQueue.class, OwnThread.class);
     try {
       for (Class<?> type : needed) {
         MethodHandles.lookup().ensureInitialized(type);

@@ -137,7 +137,7 @@ final class PostgresGuard implements SqlGuard {
       } catch (SQLException e) {
         current = !Sql.state(e).equals(NO_SUCH_FUNCTION); // the guard of 0.3.0
         if (current && !retired && !warned) {
-          Log.warn("can't look for older holders that block " + lease, e);
+          Log.warnAside("can't look for older holders that block " + lease, e);
           warned = true;
         }
       }

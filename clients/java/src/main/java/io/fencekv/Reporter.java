@@ -100,7 +100,7 @@ final class Reporter {
     lock.lock();
     try {
       if (registration != null) {
-        registration.problem().ifPresent(problem -> Log.warn(Registration.UNSEEN, problem));
+        registration.problem().ifPresent(problem -> Log.warnAside(Registration.UNSEEN, problem));
       }
     } finally {
       lock.unlock();

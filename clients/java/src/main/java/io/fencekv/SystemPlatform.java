@@ -93,7 +93,7 @@ class SystemPlatform implements Platform {
   }
 
   private static Thread startThread(String name, Runnable task) {
-    var thread = new Thread(null, task, "fencekv " + Text.printable(name), 0, false);
+    var thread = new OwnThread(task, "fencekv " + Text.printable(name));
     thread.setDaemon(true);
     // Since Java 19, a thread that inherits no thread locals gets the system's class loader. In a
     // jar of Spring Boot, that finds none of the program's classes.

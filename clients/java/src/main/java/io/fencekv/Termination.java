@@ -15,7 +15,7 @@ final class Termination {
         action.run();
       }
     };
-    hook = new Thread(null, ifSignaled, "fencekv termination", 0, false);
+    hook = new OwnThread(ifSignaled, "fencekv termination");
   }
 
   /** Reports whether the JDK's handler of these signals is running the shutdown hooks. */
