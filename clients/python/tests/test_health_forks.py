@@ -57,6 +57,22 @@ class Forks(Story):
         """
         self.assert_service_prints(code)
 
+    def test_idle_worker_is_not_taken_for_a_master(self) -> None:
+        code = """
+            served = []
+            class Handler(Handler):
+                def do_GET(self):
+                    served.append(config.current)
+                    super().do_GET()
+            address = serve(http.server.ThreadingHTTPServer)
+            fencekv._health.DELAY = 0.5
+            config = kv.config(key + "/", health=lambda: request(address, 600), healthy_within=600)
+            reports = lambda: [e.json() for e in kv.tree(f"rollouts/{key}/@consumers/").values()]
+            wait_for(lambda: [r["state"] for r in reports()] == ["healthy"])
+            print(len(served) > 1, reports()[0].get("onlyForks"))
+        """
+        self.assert_service_prints(code, "True None")
+
     def test_other_check_does_not_bring_the_wait_back(self) -> None:
         code = """
             address = serve(http.server.ThreadingHTTPServer)

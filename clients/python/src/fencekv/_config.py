@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from . import _cancel, _exit, _fork, _health_function, _log
+from . import _cancel, _exit, _fork, _fork_gate, _health_function, _log
 from ._cache import Cache
 from ._caller import Caller, backoff
 from ._check_retries import CheckRetries
@@ -154,6 +154,7 @@ class _Follower:
         self._forget_exit: Callable[[], None] = lambda: None
         self._closed = False
         self._forks_at_start = self._forks_at_read = _fork.count()
+        self._has_forked_for_check: Callable[[], bool] = bool
         if options.health is not None and not _health_function.is_left_with_parent(options.health):
             self._reporter.add_check(options.health, options.healthy_within, self._only_forks)
 
@@ -206,6 +207,8 @@ class _Follower:
     def read(self) -> Any:
         if not _health_function.is_caller():  # a check doesn't show that a parent uses the values
             self._forks_at_read = _fork.count()
+            if self._forks_at_read == self._forks_at_start:
+                self._has_forked_for_check = _fork_gate.watch_running_calls()
         while self._readable_at and time.monotonic() < self._readable_at:
             if threading.current_thread() is self._thread:
                 break
@@ -365,8 +368,11 @@ class _Follower:
     def _only_forks(self) -> bool:
         """Report whether the process leaves the values to its children, like gunicorn's master.
 
-        It is the oldest consumer, but proves nothing as a canary.
+        It is the oldest consumer, but proves nothing as a canary. An idle worker looks the same
+        if its handler reads and then forks, but it does both during one of its own checks.
         """
+        if self._has_forked_for_check():
+            return False
         is_unread_since_fork = self._forks_at_read == self._forks_at_start < _fork.count()
         return is_unread_since_fork and not self._options.on_change
 

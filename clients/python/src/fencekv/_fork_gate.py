@@ -72,6 +72,12 @@ class ForkGate:
                 self._delays_forks = True
 
 
+def watch_running_calls() -> Callable[[], bool]:
+    """Return a function that reports whether the program has forked during a call that runs now."""
+    calls = _calls.copy()
+    return lambda: any(call.has_seen_fork for call in calls)
+
+
 def _begin_call(seconds: float) -> _Call:
     _register()
     while True:
