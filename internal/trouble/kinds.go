@@ -83,7 +83,7 @@ var (
 	FilesLost = Kind{
 		"files-lost", "files of the data directory are gone or replaced: back up now",
 		"Don't restart any node yet, because its memory may be the last copy. Run `fencekv backup FILE`, with --stale if there is no leader. " +
-			"If the directory was only moved, move it back. The node repairs a lost log or snapshot by itself. " +
+			"If the directory was only moved, move it back. The node repairs lost files of its log or snapshots by itself, unless the directory wal is gone. " +
 			"If this condition stays, replace the node. If most voters have lost files, restore the backup into a new cluster.", hclog.Error, 0,
 	}
 	Memory = Kind{

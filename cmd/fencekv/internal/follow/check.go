@@ -83,7 +83,7 @@ func (c Check) WarnIfItCannotFail(a *cli.App, flag string) {
 	if c.IsURL() {
 		return
 	}
-	const why = "it is an address without http://, which sh runs as commands and splits at &"
+	const why = "it is an address without http://, which sh runs as commands and splits at &. Begin it with http://"
 	switch script := c.trimmed(); {
 	case splitAddress.MatchString(script) && harmlessEnd.MatchString(script):
 		cli.Notef(a, "fencekv: warning: %s always passes, because %s\n", flag, why)
