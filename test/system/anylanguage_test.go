@@ -45,6 +45,7 @@ func TestAnyLanguageWorker(t *testing.T) {
 		"pause before the write":     workerPausesBeforeWrite,
 		"lost response":              workerLosesResponse,
 		"lost response and takeover": workerLosesResponseAndLock,
+		"lost grant":                 workerMissesGrant,
 		"long wait":                  workerWaitsLong,
 	} {
 		stories.Go(func() { t.Run(name, func(t *testing.T) { story(t, c.Nodes[0]) }) })
@@ -100,6 +101,29 @@ func workerLosesResponseAndLock(t *testing.T, n *harness.Node) {
 	w.loseLockDuringWrite(relay)
 	w.wantReport("stored: token") // the detail of stale_owner
 	w.wantVersions(2, rivalResult)
+}
+
+// The lease has expired before the worker hears of it. A worker that doesn't ask again gives up on a free lock.
+func workerMissesGrant(t *testing.T, n *harness.Node) {
+	var isGranted atomic.Bool
+	expired, markExpired := context.WithCancel(t.Context())
+	forward := proxy.HTTP(n.URL)
+	forward.ModifyResponse = func(r *http.Response) error {
+		if r.StatusCode == http.StatusCreated && !isGranted.Swap(true) {
+			<-expired.Done()
+			panic(http.ErrAbortHandler)
+		}
+		return nil
+	}
+	relay := httptest.NewServer(forward)
+	t.Cleanup(relay.Close)
+
+	w := startRubyWorker(t, n, relay.URL, shortLease)
+	w.finishWork()
+	harness.Await(t, "the end of its first lease", func() bool { return isGranted.Load() && !w.lock().Held })
+	markExpired()
+	w.wantReport("stored")
+	w.wantVersions(1, workerResult)
 }
 
 func workerWaitsLong(t *testing.T, n *harness.Node) {
