@@ -13,9 +13,7 @@ spec:
   replicas: 3
   serviceName: fencekv-peers
   podManagementPolicy: Parallel # no node becomes ready alone
-  updateStrategy:
-    type: RollingUpdate
-    rollingUpdate: {} # without it, a deleted pod can return with the old values. Remove it for OnDelete
+  updateStrategy: {} # RollingUpdate. With that type alone, a deleted pod can return with the old values
   selector:
     matchLabels:
       app.kubernetes.io/name: fencekv

@@ -19,8 +19,9 @@ spec:
   updateStrategy:
     type: {{ $strategy }}
     {{- if eq $strategy "RollingUpdate" }}
-    {{- /* It is empty so that a partition which an operator has set stays, and causes no conflict. */}}
-    rollingUpdate: {} # without it, a deleted pod can return with the old values. Remove it for OnDelete
+    {{- /* It is empty so that an operator's partition stays. It is here because server-side apply, as in Helm 4,
+    can only remove a field that it has set, and OnDelete forbids this one. */}}
+    rollingUpdate: {} # without it, a deleted pod can return with the old values
     {{- end }}
   selector:
     matchLabels:

@@ -35,6 +35,12 @@ const (
 // source is the line with which Helm begins each object.
 var source = regexp.MustCompile(`(?m)^---\n# Source: .*fencekv/templates/(.*)\n`)
 
+// strategy is the chart's. The manifests leave it to Kubernetes, because an overlay that only sets the type to
+// OnDelete would keep the field rollingUpdate, and be refused.
+var strategy = regexp.MustCompile(`updateStrategy:\n +type: RollingUpdate\n +rollingUpdate: .*`)
+
+const defaultStrategy = "updateStrategy: {} # RollingUpdate. With that type alone, a deleted pod can return with the old values"
+
 // chart renders deploy/helm with a real Helm.
 type chart struct {
 	t         *testing.T
@@ -90,7 +96,7 @@ func TestChartGivesManifests(t *testing.T) {
 	check(t, err)
 	dir := machine.Path(t, "deploy/kubernetes")
 	for name := range want {
-		want[name] = generatedNote + want[name]
+		want[name] = generatedNote + strategy.ReplaceAllString(want[name], defaultStrategy)
 		if *writeManifests {
 			check(t, os.WriteFile(filepath.Join(dir, name), []byte(want[name]), 0o644))
 		}

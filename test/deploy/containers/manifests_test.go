@@ -134,7 +134,7 @@ func TestManifests(t *testing.T) {
 	facts := map[string]bool{
 		"the StatefulSet selects its pods":      selects(set.Selector.MatchLabels),
 		"all pods start at once":                set.PodManagementPolicy == apps.ParallelPodManagement,
-		"a deleted pod gets the newest values":  set.UpdateStrategy.RollingUpdate != nil,
+		"a deleted pod gets the newest values":  set.UpdateStrategy.Type == "" || set.UpdateStrategy.RollingUpdate != nil,
 		"the service of the peers is headless":  peers.ClusterIP == core.ClusterIPNone,
 		"pods have names before they are ready": peers.PublishNotReadyAddresses,
 		"clients reach only ready pods":         !m.services["fencekv"].Spec.PublishNotReadyAddresses,
