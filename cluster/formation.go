@@ -68,7 +68,7 @@ func planFormation(cfg Config) (func(*formation) error, error) {
 	case banned != nil:
 		return func(*formation) error { return banned }, nil
 	case exists:
-		return (*formation).resume, nil
+		return (*formation).resume, raftfix.CheckTerm(cfg.Stores)
 	case cfg.Replica && cfg.Join == "":
 		return nil, errors.New("a replica can't found a cluster: give --join with the URL of a member")
 	case len(cfg.Expect) > 1:

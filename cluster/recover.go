@@ -74,7 +74,7 @@ func Recover(o RecoverOptions, sure bool) (r Recovery, err error) {
 	}
 	var fault atomic.Pointer[error]
 	stores, err := storage.Open(storage.Config{
-		Dir: o.Dir, Logger: o.Logger, Keys: identity.keys,
+		Dir: o.Dir, Logger: o.Logger, Keys: identity.keys, Recovering: true,
 		Retain: 1, // nobody must fall back to a snapshot of the lost cluster
 	})
 	if err != nil {

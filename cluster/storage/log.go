@@ -54,10 +54,10 @@ func (c *checkedLog) LastIndex() (uint64, error) {
 }
 
 // GetLog returns raft.ErrLogNotFound unchanged, because Raft compares with it to decide whether
-// to send a snapshot. Any other error is a fault: the entry is there, but cannot be trusted. The exception is a log that
+// to send a snapshot. Any other error is a fault: the entry is there, but cannot be trusted. The exception is a segment that
 // somebody has emptied or overwritten, because the node must then keep its memory.
 func (c *checkedLog) GetLog(index uint64, log *raft.Log) error {
-	lost := c.own.hasLostEntries() // a repair may end that during the read
+	anyLost, lost := c.own.hasLostEntries(), c.own.hasLostEntry(index) // a repair may end that during the read
 	err := c.read(index, log)
 	if errors.Is(err, os.ErrClosed) { // a deletion has just closed the entry's segment
 		err = c.read(index, log)
@@ -66,12 +66,14 @@ func (c *checkedLog) GetLog(index uint64, log *raft.Log) error {
 		return err
 	}
 	if !lost && c.own.check() != nil {
-		lost = c.own.hasLostEntries()
+		lost = c.own.hasLostEntry(index)
 	}
-	if lost {
+	if anyLost || c.own.hasLostEntries() {
 		if first, _, _ := c.bounds(); index < first { // raft-wal still reads deleted entries from its newest segment
 			return raft.ErrLogNotFound
 		}
+	}
+	if lost {
 		return fmt.Errorf("entry %d is lost, because log %s was emptied or overwritten", index, c.name)
 	}
 	err = fmt.Errorf("read entry %d of log %s: %w", index, c.name, err)

@@ -197,3 +197,22 @@ func TestVoteOutlastsItsFile(t *testing.T) {
 		})
 	}
 }
+
+// If this fails, a node keeps running on a disk that returns wrong bytes, only because another segment was emptied.
+func TestDamageStaysFatalBesideEmptiedSegment(t *testing.T) {
+	w := newWatchedDir(t, filepath.Join(t.TempDir(), "data"))
+	w.restart()
+	segments := w.paths("raft/wal/*")
+	data, err := os.ReadFile(segments[0])
+	w.must(err)
+	data[readWALTail(data).entries[1]+walFrameHeader] ^= 1
+	w.must(os.WriteFile(segments[0], data, 0))
+	w.must(os.Truncate(segments[1], 0))
+	if w.CheckFiles() == nil || w.Log.GetLog(w.last, new(raft.Log)) == nil {
+		t.Fatal("the loss is not noticed")
+	}
+	w.checkRuns()
+	if w.Log.GetLog(2, new(raft.Log)) == nil || len(w.faults.all()) != 1 {
+		t.Errorf("faults: %v", w.faults.all())
+	}
+}

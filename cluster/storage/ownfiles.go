@@ -7,7 +7,10 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -20,11 +23,14 @@ import (
 type ownFiles struct {
 	anchors   []*heldFile // stable.db and the directory of the log. With them, the directory is this node's
 	stable    *stableFile
-	snapshots *sealedSnapshots // set before the first check
+	logDir    *heldFile
+	snapshots *sealedSnapshots // set before the first check, like lostVote
+	lostVote  *lostVote
 
 	overwritten atomic.Pointer[error] // for good, because the directory is somebody's copy
 	incomplete  atomic.Bool           // see Stores.NeedsSnapshot
 	unreadable  atomic.Bool           // see Stores.HasLostEntries
+	segmentLost atomic.Bool           // as of the last check
 
 	mu       sync.Mutex           // never held during a call of the disk
 	segments map[string]*heldFile // by path; guarded by mu
@@ -45,6 +51,7 @@ type heldFile struct {
 	synced  atomic.Pointer[fileMark] // nil while the file has no entry
 	checked *fileMark                // synced, as of the last check; guarded by ownFiles.checking
 	lost    atomic.Bool              // set by each check that finds it lost, see walTailWriter
+	emptied atomic.Bool              // as of the last check
 }
 
 // openFile is the part of an os.File that the checks need.
@@ -76,6 +83,7 @@ func openOwnFiles(cfg Config) (*ownFiles, error) {
 		}
 		o.anchors = append(o.anchors, holdFile(path, file))
 	}
+	o.logDir = o.anchors[1]
 	var err error
 	if o.stable, err = watchStableFile(o.anchors[0]); err != nil {
 		return nil, errors.Join(err, o.close())
@@ -144,6 +152,8 @@ func (o *ownFiles) check() error {
 	o.checking.Lock()
 	defer o.checking.Unlock()
 	lostFile := o.checkSegments()
+	o.segmentLost.Store(lostFile != nil)
+	o.lostVote.update()
 	if lostFile == nil {
 		lostFile = o.checkSnapshot()
 	}
@@ -160,7 +170,9 @@ func (o *ownFiles) checkSegments() (lost error) {
 	unreadable := false
 	for _, segment := range o.heldSegments() {
 		var err error
-		switch segment.content() {
+		content := segment.content()
+		segment.emptied.Store(content == contentEmptied)
+		switch content {
 		case contentIntact:
 			err = segment.checkPlace()
 		case contentEmptied:
@@ -192,6 +204,22 @@ func (o *ownFiles) unlessDropped(segment *heldFile, err error) error {
 
 func (o *ownFiles) hasLostEntries() bool { return o != nil && o.unreadable.Load() }
 
+// hasLostEntry is hasLostEntries for one entry. In somebody's copy, no segment can be trusted.
+func (o *ownFiles) hasLostEntry(index uint64) bool {
+	if !o.hasLostEntries() {
+		return false
+	}
+	var base uint64 // of the segment that has the entry
+	emptied := false
+	for _, segment := range o.heldSegments() {
+		prefix, _, _ := strings.Cut(filepath.Base(segment.path), "-")
+		if first, _ := strconv.ParseUint(prefix, 10, 64); base <= first && first <= index {
+			base, emptied = first, segment.emptied.Load()
+		}
+	}
+	return emptied || o.overwritten.Load() != nil
+}
+
 // noteSnapshot must be called after each new snapshot, because the log behind it may go before the next check.
 func (o *ownFiles) noteSnapshot(file snapshotFile) {
 	if o == nil {
@@ -219,6 +247,8 @@ func (o *ownFiles) checkSnapshot() error {
 	return checkSnapshotFiles(o.newestSnapshot.dir) // a failing disk may list a directory as empty
 }
 
+var errReplaced = errors.New("was replaced")
+
 // checkPlace asks for both inodes each time, because some file systems renumber them.
 func (h *heldFile) checkPlace() error {
 	atPath, err := os.Stat(h.path)
@@ -232,7 +262,7 @@ func (h *heldFile) checkPlace() error {
 	deletedRemotely := errors.Is(err, syscall.ESTALE)
 	differs := err == nil && !os.SameFile(open, atPath)
 	if deletedRemotely || differs {
-		return fmt.Errorf("%s was replaced", h.path)
+		return fmt.Errorf("%s %w", h.path, errReplaced)
 	}
 	return nil
 }

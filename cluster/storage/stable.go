@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"runtime/debug"
 	"sync"
 
@@ -27,6 +28,8 @@ type checkedStable struct {
 	fault *firstFault
 	file  *stableFile // nil until the stores watch their files
 
+	lostVote *lostVote // nil until the stores are open
+
 	mu    sync.Mutex
 	pairs map[string][]byte // all of them, in case the file is overwritten; guarded by mu
 }
@@ -36,7 +39,11 @@ type checkedStable struct {
 // Close.
 func openStable(cfg Config, fault *firstFault) (*checkedStable, error) {
 	path := cfg.raftPath("stable.db")
-	if err := refuseLostStable(cfg); err != nil {
+	saved, err := readLostVote(cfg)
+	if err == nil && len(saved) == 0 {
+		err = refuseLostStable(cfg)
+	}
+	if err != nil {
 		return nil, err
 	}
 	pairs := make(map[string][]byte)
@@ -51,7 +58,14 @@ func openStable(cfg Config, fault *firstFault) (*checkedStable, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &checkedStable{inner: store, name: path, fault: fault, pairs: pairs}, nil
+	s := &checkedStable{inner: store, name: path, fault: fault, pairs: pairs}
+	for key, stored := range saved {
+		if err := s.write([]byte(key), stored); err != nil {
+			return nil, errors.Join(err, s.Close())
+		}
+		pairs[key] = stored
+	}
+	return s, nil
 }
 
 // refuseLostStable refuses to create a new stable store beside an old log or old snapshots. The
@@ -89,9 +103,16 @@ func (s *checkedStable) Set(key, value []byte) (err error) {
 		return err
 	}
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	s.pairs[string(key)] = stored
+	s.mu.Unlock()
+	s.lostVote.update() // before anybody learns of a vote that the next start would miss
 	return nil
+}
+
+func (s *checkedStable) copyPairs() map[string][]byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.pairs)
 }
 
 func (s *checkedStable) write(key, stored []byte) (err error) {

@@ -47,6 +47,7 @@ type Config struct {
 	Retain     int           // snapshots kept; default 3, at least 1
 	Logger     hclog.Logger  // default: none
 	Keys       *dirkeys.Keys // encrypt the log and the snapshots; nil for a plain directory
+	Recovering bool          // open the directory even if the node has lost its vote, see EndRecovery
 
 	segmentSize int // bytes of a WAL segment; default 16 MiB. Tests use small ones
 }
@@ -239,6 +240,8 @@ func (s *Stores) open(cfg Config) error {
 	}
 
 	own.snapshots, snapshots.own, log.own, log.files, s.own = snapshots, own, own, files, own
+	own.lostVote = &lostVote{path: cfg.raftPath(lostVoteFile), own: own, stable: stable}
+	stable.lostVote = own.lostVote
 	go watch.run()
 	s.recent.LogStore = watchedLog{inner: log, watch: watch}
 	s.Log = s.recent
@@ -252,11 +255,9 @@ func (s *Stores) open(cfg Config) error {
 	s.scrub = func(index uint64) (bool, error) { return scrub(snapshots, log.name, index) }
 	s.close = append(s.close, func() error {
 		watch.Stop()
+		_ = own.check() // the next start must know of a loss since the last check
 		if fault.disarm() {
 			return nil
-		}
-		if own.stable.checkOverwritten() != nil {
-			return recordLogEndInCopy(cfg, log, stable)
 		}
 		return recordLogEnd(log, stable)
 	})
@@ -348,19 +349,6 @@ func recordLogEnd(log *checkedLog, stable *checkedStable) error {
 		return fmt.Errorf("record log end: %w", err)
 	}
 	return nil
-}
-
-// recordLogEndInCopy is recordLogEnd if stable.db was overwritten. It keeps a node from starting with less than it has
-// acknowledged. bbolt has to open the file again for that.
-func recordLogEndInCopy(cfg Config, log *checkedLog, stable *checkedStable) error {
-	if err := stable.Close(); err != nil || stable.file.checkPlace() != nil {
-		return err
-	}
-	copied, err := openStable(cfg, &firstFault{})
-	if err != nil {
-		return nil // the next start refuses it for the same reason
-	}
-	return errors.Join(recordLogEnd(log, copied), copied.Close())
 }
 
 // firstFault reports the first fault. All others follow from it. Only faults between arm and

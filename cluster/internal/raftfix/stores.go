@@ -18,6 +18,41 @@ func HasState(s *storage.Stores) (bool, error) {
 	return raft.HasExistingState(s.Log, s.Stable, s.Snapshots)
 }
 
+// CheckTerm refuses stores whose term is below that of their newest entry or snapshot. Raft stores a term before
+// anything of that term, so the stable store must be an old copy.
+func CheckTerm(s *storage.Stores) error {
+	stored, newest, err := readTerms(s)
+	if err == nil && stored < newest {
+		err = fmt.Errorf("raft/stable.db has term %d, but the data has term %d. That file is an old copy, so %s",
+			stored, newest, storage.LostVoteAdvice)
+	}
+	return err
+}
+
+// readTerms returns the term in the stable store, and the highest of the log and the snapshots.
+func readTerms(s *storage.Stores) (stored, newest uint64, err error) {
+	if stored, err = s.Stable.GetUint64([]byte(KeyTerm)); err != nil && err.Error() != "not found" { // as Raft compares it
+		return 0, 0, fmt.Errorf("read term: %w", err)
+	}
+	last, err := s.Log.LastIndex()
+	var entry raft.Log
+	if err == nil && last > 0 {
+		err = s.Log.GetLog(last, &entry)
+	}
+	if err != nil {
+		return 0, 0, fmt.Errorf("read end of log: %w", err)
+	}
+	snapshots, err := s.Snapshots.List()
+	if err != nil {
+		return 0, 0, fmt.Errorf("list snapshots: %w", err)
+	}
+	newest = entry.Term
+	for _, meta := range snapshots {
+		newest = max(newest, meta.Term)
+	}
+	return stored, newest, nil
+}
+
 // Bootstrap writes the first configuration of a cluster, before Raft starts.
 func (g *Raft) Bootstrap(servers []raft.Server) error {
 	s := g.cfg.Stores
@@ -73,11 +108,11 @@ func ReadStores(s *storage.Stores, restore func(io.ReadCloser) error, apply func
 // ResetStores leaves a cluster in the stores whose only member is self. Its snapshot ends at index, and write
 // writes it. Raft's RecoverCluster would let the lost nodes come back with their old log.
 func ResetStores(s *storage.Stores, self raft.Server, index uint64, write func(io.Writer) error) error {
-	term, err := s.Stable.GetUint64([]byte(KeyTerm))
+	stored, newest, err := readTerms(s)
 	if err != nil {
-		return fmt.Errorf("read term: %w", err)
+		return err
 	}
-	term++
+	term := max(stored, newest) + 1 // snapshots sort by term, and stable.db may be an old copy
 	if err := s.Stable.SetUint64([]byte(KeyTerm), term); err != nil {
 		return fmt.Errorf("record term: %w", err)
 	}
@@ -99,7 +134,7 @@ func ResetStores(s *storage.Stores, self raft.Server, index uint64, write func(i
 			return fmt.Errorf("drop log: %w", err)
 		}
 	}
-	return nil
+	return s.EndRecovery()
 }
 
 // writeSnapshot writes the first snapshot of a cluster whose only member is self.
