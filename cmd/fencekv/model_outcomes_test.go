@@ -325,14 +325,20 @@ func (c *fleetChange) hasInheritedBrokenMachine() bool {
 }
 
 // hadUnreportedSickness reports whether a machine broke just as it got other values, and was still within the time
-// for their first check at some moment.
+// for their first check at some moment. That time begins again with each further write.
 func (w *world) hadUnreportedSickness(at time.Time) bool {
 	return slices.ContainsFunc(w.instances(""), func(i *instance) bool {
-		p := i.programAt(at)
-		if p == nil || at.Sub(p.from) > healthyWithin+checkInterval {
-			return false
+		for t := at; i.unwell.contains(t); {
+			p := i.programAt(t)
+			if p == nil || t.Sub(p.from) > healthyWithin+checkInterval || !i.unwell.contains(p.from.Add(checkInterval)) {
+				return false
+			}
+			if !i.unwell.contains(p.from.Add(-noticedWithin)) {
+				return true
+			}
+			t = p.from.Add(-time.Nanosecond)
 		}
-		return i.unwell.contains(at) && i.unwell.contains(p.from.Add(checkInterval)) && !i.unwell.contains(p.from.Add(-noticedWithin))
+		return false
 	})
 }
 
