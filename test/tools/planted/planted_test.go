@@ -208,6 +208,9 @@ type build struct {
 func (b *build) compile(pkg string, command ...string) string {
 	b.t.Helper()
 	path := filepath.Join(b.dir, filepath.Base(pkg))
+	if command[0] == "test" { // under the name fencekv, the tests of the command would act as that
+		path += ".test"
+	}
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}
