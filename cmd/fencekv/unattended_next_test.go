@@ -8,6 +8,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
 // If this fails, a retry that is quicker than the leader keeps a bad value, because a write elsewhere has hidden it.
@@ -75,4 +76,38 @@ func TestJobWarnsOfLeader(t *testing.T) {
 			})
 		})
 	}
+}
+
+// If this fails, a --check keeps the leader from undoing a change that fails in the open bake, or it skips that check.
+func TestLeaderBakesUntilCheck(t *testing.T) {
+	for name, breaks := range map[string]bool{"fails in the bake": true, "passes": false} {
+		t.Run(name, func(t *testing.T) {
+			inShop(t, func(s *shop) {
+				r := s.forgeRecord()
+				r.Entrust(records.Settings{BakeMs: 60_000, TimeoutMs: 600_000, MinConsumers: 1, HasCheck: true})
+				s.fencekv("put rollouts/app/@rollout "+string(r.Encode())+s.asCI, "", 0, "")
+				time.Sleep(25 * time.Second)
+				if !breaks {
+					s.staysStuck("--check")
+					return
+				}
+				s.setBroken("w1", true)
+				time.Sleep(30 * time.Second)
+				s.nodeHasEnded(wire.PhaseRolledBack)
+			})
+		})
+	}
+}
+
+// If this fails, our own advice makes people switch the leader off, and they don't learn of it.
+func TestAdviceKeepsFlag(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.fencekv("diff "+s.files(goodMerge)+" --unattended --out "+s.t.TempDir()+"/plan"+s.asCI, "", 0, "fencekv apply --unattended ")
+		s.killAfter(5*time.Second, goodMerge, "")
+		for s.rollout().Phase != wire.PhaseStuck {
+			time.Sleep(100 * time.Millisecond)
+		}
+		s.fencekv("rollout status app/"+s.asCI, "", wire.ExitRollout, "the same apply again, with --unattended")
+		s.merge(goodMerge, "--take-over").ends(0, "warning: without --unattended, this run")
+	})
 }

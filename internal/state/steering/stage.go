@@ -118,7 +118,9 @@ func (d *decision) continueBake() Step {
 func (d *decision) pollBake() Step {
 	left := max(0, d.bake.end.Sub(d.Now))
 	d.bake.isClosing = left == 0
-	isCheckDue := d.bake.isClosing || !d.Now.Before(d.bake.nextCheck)
+	// A node stops at its first check. Until the bake is over, it can still undo the change.
+	isRepeatDue := d.Node == "" && !d.Now.Before(d.bake.nextCheck)
+	isCheckDue := d.bake.isClosing || isRepeatDue
 	if d.HasCheck && isCheckDue {
 		return Step{Action: Check}
 	}

@@ -155,7 +155,11 @@ func diffSource(a *cli.App, cmd *cobra.Command, c *cli.Caller, args []string, f 
 	if err := preview(a, cmd, c, p, &f.rollout); err != nil || !saves {
 		return p.Changes, err
 	}
-	return p.Changes, p.Save(ctx, a, f.out, os.FileMode(f.mode), &f.Flags)
+	command := "apply"
+	if unattended, _ := cmd.Flags().GetBool(rollout.UnattendedFlag); unattended { // the plan doesn't carry it
+		command += " --" + rollout.UnattendedFlag
+	}
+	return p.Changes, p.Save(ctx, a, f.out, os.FileMode(f.mode), &f.Flags, command)
 }
 
 // diffSaved prints a saved plan, and returns those of its changes that apply would still make.

@@ -129,7 +129,8 @@ func CheckPlanPath(path string) error {
 }
 
 // Save writes the plan to a file, or to standard output if path is -.
-func (p *Plan) Save(ctx context.Context, a *cli.App, path string, mode os.FileMode, f *Flags) error {
+// command is what applies it, such as "apply".
+func (p *Plan) Save(ctx context.Context, a *cli.App, path string, mode os.FileMode, f *Flags, command string) error {
 	if err := p.checkGuard(ctx); err != nil {
 		return err
 	}
@@ -158,7 +159,7 @@ func (p *Plan) Save(ctx context.Context, a *cli.App, path string, mode os.FileMo
 		err = saved.Replace()
 	}
 	if err == nil {
-		cli.Notef(a, "The plan is saved. To apply exactly this plan:\n  %s\n", a.Flags.Suggest("apply", path))
+		cli.Notef(a, "The plan is saved. To apply exactly this plan:\n  %s\n", a.Flags.Suggest(command, path))
 	}
 	return err
 }

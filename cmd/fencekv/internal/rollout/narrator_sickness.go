@@ -55,14 +55,15 @@ func (n *narrator) noteCorrection(t turn) {
 	accept := trees.EndCommand("accept", n.prefix, t.state.Record.Revision)
 	shortcut := "cancel this run, which undoes the change, and apply it again " + cmp.Or(term.Mark(n.HasTarget(), "with --stages ''"), "without --stages")
 	switch {
-	case t.state.Resumes && !t.state.InheritsUndo: // its end leaves a stuck rollout, which needs no admin right
+	case t.state.Resumes: // its end leaves a stuck rollout, which needs no admin right
 		shortcut = "cancel this run, and then run: " + accept
 	case n.isSaved:
 		shortcut += ", from a new plan"
 	}
-	cli.Notef(n.app, "note: the change is a correction, and the bake keeps it from %s\nTo give it to all at once, %s\nWith the admin right, you can leave this run alone: %s\n",
-		term.CountOf(int(t.status.Stages.AwaitCorrection), "failing consumer"), shortcut, accept)
-	if n.unattended {
-		cli.Notef(n.app, "If all that are held back keep failing their health check, they get the change in 20 seconds\n")
+	advice := "To give it to all at once, " + shortcut
+	if n.unattended { // a cancel would take the correction from its canaries
+		advice = "If all that are held back keep failing their health check, they get it in 20 seconds"
 	}
+	cli.Notef(n.app, "note: the change is a correction, and the bake keeps it from %s\n%s\nWith the admin right, you can leave this run alone: %s\n",
+		term.CountOf(int(t.status.Stages.AwaitCorrection), "failing consumer"), advice, accept)
 }

@@ -81,7 +81,7 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 	p.recorder.recorded = true
 	state, step := steering.Start(p.settings(), record, time.Now())
 	p.narrator.begin(alive.Context(), state, ready.status)
-	p.narrator.warnOfObstacles(alive.Context())
+	p.narrator.warnOfObstacles(alive.Context(), ready.status)
 	return p.end(ctx, p.steer(alive.Context(), turn{state: state, step: step}))
 }
 
@@ -153,6 +153,10 @@ func (p *pipeline) perform(ctx context.Context, t turn) (stored bool, err error)
 
 // end performs the step that ends the rollout, and returns how the command exits.
 func (p *pipeline) end(ctx context.Context, t turn) error {
+	isCanceled := t.step.Failure == steering.Interrupted && ctx.Err() != nil && !errors.Is(t.err, errLockLost)
+	if isCanceled {
+		p.narrator.warnOfSlowUndo()
+	}
 	var exit error = cli.ExitStatus(wire.ExitRollout)
 	switch action := t.step.Action; {
 	case action == steering.Finish:

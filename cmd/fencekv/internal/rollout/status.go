@@ -155,7 +155,10 @@ func adviseOtherCauses(ctx context.Context, c *cli.Caller, s *wire.RolloutStatus
 // adviseContinuing returns a further line for a stuck rollout that another run may finish, or "".
 func adviseContinuing(s *wire.RolloutStatus) string {
 	again := "run the same apply again"
-	if s.HeldBy == s.Prefix { // only then does that run undo the change if it is bad
+	switch {
+	case trees.AwaitsNode(s.Rollout): // without the flag, that run would switch the leader off
+		again += ", with --unattended"
+	case s.HeldBy == s.Prefix: // only then does that run undo the change if it is bad
 		again += ", with --take-over"
 	}
 	switch u := s.Untested; {
@@ -285,7 +288,8 @@ func describeCheckFailure(c *wire.Consumer) string {
 // describeRunning returns the revision that a consumer runs, and the changes that stages keep from it.
 func describeRunning(c *wire.Consumer, newest uint64) string {
 	running, held := c.Running, c.RunningHeld
-	if c.Sick { // unlike a refusal, a failed check doesn't bring the previous values back
+	awaitsPass := c.State == wire.ConsumerTrying && c.CheckFailure != "" && c.Running != 0
+	if c.Sick || awaitsPass { // unlike a refusal, a failed check doesn't bring the previous values back
 		running, held = c.Revision, c.Held
 	}
 	running = min(running, newest) // later revisions have the same keys

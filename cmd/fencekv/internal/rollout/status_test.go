@@ -16,6 +16,7 @@ func TestRunningRevision(t *testing.T) {
 		"a sick canary has the change":   {wire.ConsumerReport{Revision: 9, Running: 5, Sick: true}, "9"},
 		"it was held back when healthy":  {wire.ConsumerReport{Revision: 12, Running: 9, RunningHeld: []uint64{9}, Sick: true}, "9"},
 		"it is sick, and held back":      {wire.ConsumerReport{Revision: 12, Held: []uint64{9}, Running: 5, Sick: true}, "before 9"},
+		"its first checks fail":          {wire.ConsumerReport{State: wire.ConsumerTrying, Revision: 9, Running: 5, CheckFailure: "500"}, "9"},
 	} {
 		if got := describeRunning(&wire.Consumer{ConsumerReport: test.report}, 9); got != test.want {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)

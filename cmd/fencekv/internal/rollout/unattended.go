@@ -36,11 +36,14 @@ func isOrphan(s *wire.RolloutStatus) bool {
 func (s *setup) entrusts() bool { return s.inherits || s.unattended && len(s.changes) > 0 }
 
 // warnOfObstacles says so if the leader would not bring the rollout to its end. The store must have the record.
-func (n *narrator) warnOfObstacles(ctx context.Context) {
+func (n *narrator) warnOfObstacles(ctx context.Context, before *wire.RolloutStatus) {
 	warn := func(why string) {
 		cli.Notef(n.app, "warning: if this job dies, its rollout may stay stuck, because %s\n", why)
 	}
 	if !n.unattended {
+		if len(n.changes) == 0 && isOrphan(before) {
+			cli.Notef(n.app, "warning: without --unattended, this run stops the leader from continuing the rollout, and may leave a bad change in place\n")
+		}
 		return
 	}
 	if !n.entrusts() {
@@ -82,6 +85,14 @@ func (n *narrator) warnOfFirstWrite(err error) {
 	isExplained := errors.Is(err, cli.ExitStatus(wire.ExitUnknown))
 	if n.entrusts() && (isUnknown || isExplained) {
 		n.announceLeader(shell.Command("fencekv rollout abort %s", n.prefix))
+	}
+}
+
+// warnOfSlowUndo comes before the undo of a canceled run, because a runner may kill that before it has failed.
+func (n *narrator) warnOfSlowUndo() {
+	if n.entrusts() {
+		cli.Notef(n.app, "undoing the change. If that fails, the leader continues the rollout, unless you run: %s\n",
+			trees.EndCommand("abort", n.prefix, n.state.Record.Revision))
 	}
 }
 

@@ -183,7 +183,8 @@ function whatNodesDo({ unattended, obstacle, olderNodes }) {
 function nextRun({ rollout, untested, cures, heldBack }, blamed) {
   const { stage } = rollout;
   const holdsBack = stage && stage.number <= stage.sizes.length;
-  const command = h("code", holdsBack ? "fencekv apply --take-over" : "fencekv apply");
+  const flag = holdsBack ? " --take-over" : "";
+  const command = h("code", `fencekv apply${rollout.unattended ? " --unattended" : flag}`);
   if (blamed) return h("p", "Revert or correct the files, and run ", command, " with them.");
   const cureWarning = cures &&
     "A service has recovered with this change, and an abort may make it sick again. ";
