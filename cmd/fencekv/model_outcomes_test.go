@@ -398,7 +398,7 @@ func (i *instance) wasHealthyBefore(c *fleetChange) bool {
 // of the store, and kept older ones. That is no health.
 func (i *instance) wasRefusingBefore(c *fleetChange) bool {
 	got := i.gotAt(c)
-	return slices.ContainsFunc(i.failures, func(f fleetFailure) bool {
+	return i.w.retriesAtOnce() && slices.ContainsFunc(i.failures, func(f fleetFailure) bool {
 		return f.cause != nil && f.at.Before(got) && f.cause.failsAfter == atStart && i.w.valueAt(f.cause.layer+f.cause.name, c.revision-1) == f.cause.value
 	})
 }

@@ -313,7 +313,7 @@ func (i *instance) hasFailedSinceWrite(c *fleetChange) bool {
 			written = s.at
 		}
 	}
-	return c.merged == nil || slices.ContainsFunc(i.failures, func(f fleetFailure) bool {
+	return !i.w.retriesAtOnce() || c.merged == nil || slices.ContainsFunc(i.failures, func(f fleetFailure) bool {
 		return f.cause == c && !f.at.Before(written) && i.w.isKnown(f.at, f.silent)
 	})
 }

@@ -409,3 +409,6 @@ func (w *world) checkLastStage(c *fleetChange, opened time.Time) {
 		w.excuse(onlyCureHurries, falseCure)
 	}
 }
+
+// retriesAtOnce reports whether a job may write a value again before the instances have recovered from its undo.
+func (w *world) retriesAtOnce() bool { return w.repository != nil && w.repository.unattended }
