@@ -172,6 +172,12 @@ func TestOthersWinOverLeader(t *testing.T) {
 			s.fencekv("access apply - --yes"+s.asAdmin, `{"principals":[{"name":"ci","disabled":true,"grants":`+grants+`}]}`, 0, "")
 			s.staysStuck("disabled")
 		},
+		"restore": func(s *shop) {
+			backup := s.t.TempDir() + "/backup"
+			s.fencekv("backup "+backup+s.asAdmin, "", 0, "")
+			s.fencekv("restore "+backup+" --yes"+s.asAdmin, "", 0, "")
+			s.staysStuck("restored")
+		},
 		"revoked principal": func(s *shop) {
 			s.fencekv("access revoke ci --yes"+s.asAdmin, "", 0, "")
 			s.staysStuck("revoked")

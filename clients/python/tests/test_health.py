@@ -78,7 +78,7 @@ class Health(Story):
             raise errors[-1]
 
         with self.kv.config(self.layer, health=health, healthy_within=0.01):
-            wait_for(lambda: "KeyError" in str(self.reports()))
+            wait_for(lambda: "health check: KeyError" in str(self.reports()))
             want = {**self.reports()[0], "reason": "fails its health check: OSError"}
             errors.append(OSError)
             wait_for(lambda: "OSError" in str(self.reports()))

@@ -23,6 +23,7 @@ await 'curl -s 127.0.0.1:8731' unconfigured
 
 take 'fencekv exec'; eval "${command:?} 2>exec.log &"
 first=$!
+take 'fencekv exec'; follows_link=${command//\/srv\/web/$PWD}
 take 'fencekv render'; eval "$command 2>render.log &"
 both_serve() {
   await 'curl -s 127.0.0.1:8730' "$1 $1"
@@ -54,3 +55,19 @@ await 'fencekv rollout status app/web/' 'exec-timeout'
 await 'cat nginx.log' 'could not bind'
 fencekv delete app/web/listen
 await 'fencekv rollout status app/web/' '2 of 2 consumers healthy'
+
+# After a deployment has moved the link, a change restarts the new release.
+mkdir old new
+for release in old new; do
+  program $release/web <<END
+echo $release >../release
+exec sleep 600
+END
+done
+ln -s old current
+fencekv put app/linked/size 1
+eval "${follows_link//app\/web/app/linked} 2>linked.log &"
+await 'cat release' old
+ln -sfn new current
+fencekv put app/linked/size 2
+await 'cat release' new
