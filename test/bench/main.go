@@ -5,6 +5,7 @@
 //	bench protection  what access control and TLS cost
 //	bench encryption  what encrypted data directories cost writes and restarts
 //	bench overload    what loads that saturate a node do to bystanders, beside the last two releases
+//	bench stalls      how long large writes wait for snapshots, beside etcd
 //	bench connections what it costs to open a connection for each request
 //	bench growth      what much of anything does to a write and a read
 //	bench endurance   what full rate for long leaves behind
@@ -36,33 +37,35 @@ import (
 
 // options are common to all commands.
 type options struct {
-	fencekv  string        // binary
-	before   string        // binary of another fencekv to compare with; empty for none
-	python   string        // binary
-	etcd     string        // binary
-	nats     string        // binary
-	profiles string        // directory for CPU profiles; empty for none
-	peers    []string      // to compare with
-	data     string        // directory on the disk to measure
-	reports  string        // directory for tables and plots; empty to print only
-	rounds   int           // of each measurement
-	duration time.Duration // of one
-	longTime time.Duration // of each long row of peers; 0 for its usual time
-	etcdTime time.Duration // of etcd in the steady rows; 0 for the same
-	keys     int64         // of the large state
-	written  int64         // keys that the row memory overwrites; 0 for all
-	watchers int           // on all replicas together
-	settings []string      // of peers; nil for all
-	rate     float64       // of the rows with a fixed rate; 0 for half of the highest
-	rows     []string      // of peers; nil for those of each setting
-	callers  []int         // of peers, protection and registrations; nil for those of each row
-	fleet    fleetOptions  // of fleet, and of that row of peers
-	overload overloadOptions
-	nodes    int  // of each cluster of fencekv; 0 for three
-	partial  bool // settings, rows, peers or callers were chosen, or a row was skipped
-	quick    bool
-	open     bool // no TLS or credentials between zones and regions
-	pprof    bool // start the nodes with --pprof, which slows them down a little
+	fencekv   string        // binary
+	before    string        // binary of another fencekv to compare with; empty for none
+	python    string        // binary
+	etcd      string        // binary
+	nats      string        // binary
+	profiles  string        // directory for CPU profiles; empty for none
+	peers     []string      // to compare with
+	data      string        // directory on the disk to measure
+	reports   string        // directory for tables and plots; empty to print only
+	rounds    int           // of each measurement
+	duration  time.Duration // of one
+	longTime  time.Duration // of each long row of peers; 0 for its usual time
+	etcdTime  time.Duration // of etcd in the steady rows; 0 for the same
+	keys      int64         // of the large state
+	written   int64         // keys that the row memory overwrites; 0 for all
+	watchers  int           // on all replicas together
+	settings  []string      // of peers; nil for all
+	rate      float64       // of the rows with a fixed rate; 0 for half of the highest
+	rows      []string      // of peers; nil for those of each setting
+	callers   []int         // of peers, protection and registrations; nil for those of each row
+	fleet     fleetOptions  // of fleet, and of that row of peers
+	overload  overloadOptions
+	beside    []string // see builds
+	megabytes int64    // of a store with large values
+	nodes     int      // of each cluster of fencekv; 0 for three
+	partial   bool     // settings, rows, peers or callers were chosen, or a row was skipped
+	quick     bool
+	open      bool // no TLS or credentials between zones and regions
+	pprof     bool // start the nodes with --pprof, which slows them down a little
 }
 
 func main() {
@@ -86,12 +89,12 @@ func run(ctx context.Context, args []string) error {
 	commands := map[string]func(context.Context, *options) error{
 		"peers": peers, "protection": protection, "encryption": encryption, "overload": overloads, "growth": growth, "endurance": endurance,
 		"restart": restart, "leases": leases, "connections": connections, "replicas": replicas, "registrations": registrations,
-		"fleet": fleets, "footprint": footprint, "change": change,
+		"fleet": fleets, "footprint": footprint, "change": change, "stalls": stalls,
 	}
 	if len(args) == 0 || commands[args[0]] == nil {
-		return errors.New("which of peers, protection, encryption, overload, connections, growth, endurance, leases, registrations, fleet, change, replicas, restart, footprint?")
+		return errors.New("which of peers, protection, encryption, overload, stalls, connections, growth, endurance, leases, registrations, fleet, change, replicas, restart, footprint?")
 	}
-	o := options{peers: peerNames, callers: []int{1, 64}, duration: 5 * time.Second, keys: 1_000_000}
+	o := options{peers: peerNames, callers: []int{1, 64}, duration: 5 * time.Second, keys: 1_000_000, rounds: 3}
 	if args[0] == "peers" {
 		o.callers, o.duration = nil, 10*time.Second // a busy node takes a snapshot in that time
 		o.keys = memoryKeys
@@ -105,16 +108,21 @@ func run(ctx context.Context, args []string) error {
 	if args[0] == "registrations" {
 		o.callers, o.duration = []int{1, 100, 1000}, 15*time.Second
 	}
+	if args[0] == "stalls" {
+		o.rounds, o.duration = 5, 25*time.Second // each node takes a snapshot in that time
+	}
 	f := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	f.StringVar(&o.fencekv, "fencekv", "../../bin/fencekv", "`binary` under measurement")
 	f.StringVar(&o.before, "before", "", "another fencekv `binary` for peers to compare with")
+	f.Func("beside", "`list` of other builds for stalls: releases such as 0.8.0, binaries, or none", o.setBeside)
+	f.Int64Var(&o.megabytes, "megabytes", 230, "`size` of the store in stalls")
 	f.StringVar(&o.python, "python", "/usr/bin/python3", "`binary` that can import etcd3, for the rows of Python")
 	f.StringVar(&o.etcd, "etcd", "../../bin/etcd", "`binary` to compare with")
 	f.StringVar(&o.nats, "nats", "../../bin/nats-server", "`binary` to compare with")
 	f.StringVar(&o.profiles, "profiles", "", "`directory` for a CPU profile of fencekv's leader in each run of peers and protection,\nand for profiles of all nodes in each phase of a fleet")
 	f.StringVar(&o.data, "data", "../../bin/bench-data", "scratch `directory`, on the disk to measure")
 	f.StringVar(&o.reports, "reports", "", "`directory` for the tables and plots; empty to print them only")
-	f.IntVar(&o.rounds, "rounds", 3, "`times` to measure each thing")
+	f.IntVar(&o.rounds, "rounds", o.rounds, "`times` to measure each thing")
 	f.DurationVar(&o.duration, "duration", o.duration, "how long to measure one thing")
 	f.DurationVar(&o.longTime, "long", 0, "how long to measure the rows steady, steady-no-id, held and memory\n(default: 12m, 12m, 5m and 150s)")
 	f.DurationVar(&o.etcdTime, "steady-etcd", 0, "how long to measure etcd, once for steady and steady-no-id (default: as long as those)")
@@ -122,7 +130,7 @@ func run(ctx context.Context, args []string) error {
 	f.Int64Var(&o.written, "written", 0, "`number` of those keys that footprint and the row memory overwrite (default: all)")
 	f.Func("settings", "`list` of the settings of peers: zones, regions, loopback\n(default: all, and loopback gets half of -duration)",
 		o.setList(&o.settings, settingNames()))
-	f.Float64Var(&o.rate, "rate", 0, "`calls` a second in the rows fixed-write and fixed-read\n(default: half of the slowest store's highest rate)")
+	f.Float64Var(&o.rate, "rate", 0, "`calls` a second in the rows fixed-write and fixed-read, and in stalls\n(default: half of the slowest store's highest rate, and 200 in stalls)")
 	f.Func("rows", "`list` of the rows of peers: "+strings.Join(rowNames(), ", "), o.setList(&o.rows, rowNames()))
 	f.Func("peers", "`list` of the stores to compare with: etcd, nats, or none", o.setList(&o.peers, append(peerNames, "none")))
 	f.Func("callers", "`list` of the numbers of callers for peers, protection, encryption and registrations, such as 1,64", o.setCallers)
@@ -142,6 +150,9 @@ func run(ctx context.Context, args []string) error {
 	}
 	if o.longTime < 0 || o.etcdTime < 0 || o.keys < 1 || o.written < 0 {
 		return errors.New("-long, -steady-etcd, -keys and -written must be above zero")
+	}
+	if o.megabytes < 1 {
+		return errors.New("-megabytes must be above zero")
 	}
 	if o.rate != 0 && !(o.rate >= 1 && o.rate <= 1e6) {
 		return errors.New("-rate must be 1 to 1000000")

@@ -118,7 +118,7 @@ func (p *peersRun) wants(row string, byDefault, loopbackOnly bool) bool {
 // chooseRows returns the rows to measure without credentials, and those with them.
 func (p *peersRun) chooseRows(ctx context.Context) (open, protected []*row) {
 	for _, r := range rows {
-		if !p.wants(r.name, r.targets[p.setting] != nil, r.loopbackOnly) {
+		if !p.wants(r.name, r.targets[p.setting] != nil, r.loopbackOnly) && !p.wants(r.alone, false, r.loopbackOnly) {
 			continue
 		}
 		if err := r.checkTools(ctx, &p.options); err != nil {

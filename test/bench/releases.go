@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 
 	"github.com/fencekv/fencekv/test/compat"
 )
@@ -15,21 +16,63 @@ type build struct{ name, binary string }
 
 // lastReleases returns the newest releases, the newest first. It builds those that dir doesn't have.
 func lastReleases(ctx context.Context, dir string, count int) (builds []build, err error) {
-	if dir, err = filepath.Abs(dir); err != nil {
-		return nil, err
-	}
 	all := compat.Releases()
 	for i := range count {
-		release := all[len(all)-1-i]
-		binary := filepath.Join(dir, "fencekv-"+release.Version)
-		if _, err := os.Stat(binary); err != nil {
-			if err := buildRelease(ctx, release, binary); err != nil {
-				return nil, err
-			}
+		b, err := releaseIn(ctx, dir, all[len(all)-1-i])
+		if err != nil {
+			return nil, err
 		}
-		builds = append(builds, build{release.Version, binary})
+		builds = append(builds, b)
 	}
 	return builds, nil
+}
+
+// setBeside reads the flag -beside.
+func (o *options) setBeside(list string) error {
+	o.beside = nil
+	if list != "none" {
+		o.beside = strings.Split(list, ",")
+	}
+	return nil
+}
+
+// builds returns the build under measurement, and then those of -beside.
+func (o *options) builds(ctx context.Context) ([]build, error) {
+	builds := []build{{"this", o.fencekv}}
+	for _, name := range o.beside {
+		b, err := findBuild(ctx, o.overload.releases, name)
+		if err != nil {
+			return nil, fmt.Errorf("-beside: %w", err)
+		}
+		builds = append(builds, b)
+	}
+	return builds, nil
+}
+
+// findBuild takes the version of a release, or the path of a binary.
+func findBuild(ctx context.Context, releases, name string) (build, error) {
+	for _, release := range compat.Releases() {
+		if release.Version == name {
+			return releaseIn(ctx, releases, release)
+		}
+	}
+	binary, err := filepath.Abs(name)
+	if err == nil {
+		_, err = os.Stat(binary)
+	}
+	return build{filepath.Base(binary), binary}, err
+}
+
+// releaseIn builds a release, unless dir has it.
+func releaseIn(ctx context.Context, dir string, release compat.Release) (build, error) {
+	binary, err := filepath.Abs(filepath.Join(dir, "fencekv-"+release.Version))
+	if err != nil {
+		return build{}, err
+	}
+	if _, err = os.Stat(binary); err != nil {
+		err = buildRelease(ctx, release, binary)
+	}
+	return build{release.Version, binary}, err
 }
 
 func buildRelease(ctx context.Context, release compat.Release, binary string) error {

@@ -15,6 +15,7 @@ import (
 // row is one kind of work in the comparison with the peers.
 type row struct {
 	name  string // for -rows; several rows may share it
+	alone string // for -rows, to choose one of those
 	label string
 	work  work // without the callers and the duration. Default: 1,000 keys of 256 bytes, at the leader
 
@@ -86,7 +87,7 @@ var rows = []*row{
 		targets: targets{loopback: {16: 1.5}},
 	},
 	{
-		name: "large", label: "fenced write of 64 KiB", work: work{kind: fencedWrite, prefix: "large", keys: 100, size: largeValue},
+		name: "large", alone: "large-write", label: "fenced write of 64 KiB", work: work{kind: fencedWrite, prefix: "large", keys: 100, size: largeValue},
 		targets: targets{regions: {16: 1.05}, loopback: {16: 0}},
 	},
 	{
@@ -131,6 +132,9 @@ func rowNames() []string {
 	for _, r := range slices.Concat(steadyRows, rows) {
 		if !slices.Contains(names, r.name) {
 			names = append(names, r.name)
+		}
+		if r.alone != "" {
+			names = append(names, r.alone)
 		}
 	}
 	return names
