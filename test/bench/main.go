@@ -6,6 +6,7 @@
 //	bench encryption  what encrypted data directories cost writes and restarts
 //	bench overload    what loads that saturate a node do to bystanders, beside the last two releases
 //	bench stalls      how long large writes wait for snapshots, beside etcd
+//	bench processor   the writes of plain HTTP callers at nodes with one processor, beside a release
 //	bench connections what it costs to open a connection for each request
 //	bench growth      what much of anything does to a write and a read
 //	bench endurance   what full rate for long leaves behind
@@ -89,10 +90,10 @@ func run(ctx context.Context, args []string) error {
 	commands := map[string]func(context.Context, *options) error{
 		"peers": peers, "protection": protection, "encryption": encryption, "overload": overloads, "growth": growth, "endurance": endurance,
 		"restart": restart, "leases": leases, "connections": connections, "replicas": replicas, "registrations": registrations,
-		"fleet": fleets, "footprint": footprint, "change": change, "stalls": stalls,
+		"fleet": fleets, "footprint": footprint, "change": change, "stalls": stalls, "processor": processor,
 	}
 	if len(args) == 0 || commands[args[0]] == nil {
-		return errors.New("which of peers, protection, encryption, overload, stalls, connections, growth, endurance, leases, registrations, fleet, change, replicas, restart, footprint?")
+		return errors.New("which of peers, protection, encryption, overload, stalls, processor, connections, growth, endurance, leases, registrations, fleet, change, replicas, restart, footprint?")
 	}
 	o := options{peers: peerNames, callers: []int{1, 64}, duration: 5 * time.Second, keys: 1_000_000, rounds: 3}
 	if args[0] == "peers" {
@@ -111,10 +112,13 @@ func run(ctx context.Context, args []string) error {
 	if args[0] == "stalls" {
 		o.rounds, o.duration = 5, 25*time.Second // each node takes a snapshot in that time
 	}
+	if args[0] == "processor" {
+		o.callers, o.duration, o.beside = []int{500, 1}, 3*time.Second, []string{"0.8.0"}
+	}
 	f := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	f.StringVar(&o.fencekv, "fencekv", "../../bin/fencekv", "`binary` under measurement")
 	f.StringVar(&o.before, "before", "", "another fencekv `binary` for peers to compare with")
-	f.Func("beside", "`list` of other builds for stalls: releases such as 0.8.0, binaries, or none", o.setBeside)
+	f.Func("beside", "`list` of other builds for stalls and processor: releases, binaries, or none\n(default: 0.8.0 for processor)", o.setBeside)
 	f.Int64Var(&o.megabytes, "megabytes", 230, "`size` of the store in stalls")
 	f.StringVar(&o.python, "python", "/usr/bin/python3", "`binary` that can import etcd3, for the rows of Python")
 	f.StringVar(&o.etcd, "etcd", "../../bin/etcd", "`binary` to compare with")
@@ -133,7 +137,7 @@ func run(ctx context.Context, args []string) error {
 	f.Float64Var(&o.rate, "rate", 0, "`calls` a second in the rows fixed-write and fixed-read, and in stalls\n(default: half of the slowest store's highest rate, and 200 in stalls)")
 	f.Func("rows", "`list` of the rows of peers: "+strings.Join(rowNames(), ", "), o.setList(&o.rows, rowNames()))
 	f.Func("peers", "`list` of the stores to compare with: etcd, nats, or none", o.setList(&o.peers, append(peerNames, "none")))
-	f.Func("callers", "`list` of the numbers of callers for peers, protection, encryption and registrations, such as 1,64", o.setCallers)
+	f.Func("callers", "`list` of the numbers of callers for peers, protection, encryption, processor and registrations, such as 1,64", o.setCallers)
 	f.IntVar(&o.watchers, "watchers", 40_000, "`number` of watchers on all replicas together")
 	f.BoolVar(&o.open, "open", false, "use no TLS or credentials between zones and regions, except in the long rows and with plain HTTP")
 	f.BoolVar(&o.quick, "quick", false, "use one connection instead of looking for the best number")

@@ -39,7 +39,7 @@ func (o *options) addOverloadFlags(f *flag.FlagSet) {
 		f.Func(name, fmt.Sprintf("`list` of the %s of overload (default %s)", what, strings.Join(*chosen, ",")), o.setList(chosen, *chosen))
 	}
 	list("loads", "loads", &o.overload.loads)
-	list("nodes", "cluster sizes", &o.overload.nodes)
+	list("nodes", "cluster sizes of processor and", &o.overload.nodes)
 	list("speeds", "node speeds", &o.overload.speeds)
 	f.IntVar(&o.overload.shares, "shares", 28, "`number` of nodes and busy loops that share the processor in a slow row")
 	f.StringVar(&o.overload.releases, "releases", "../../bin/releases", "`directory` that keeps the binaries of releases, such as fencekv-0.9.0")
@@ -184,25 +184,25 @@ func (r *overloadRun) prepare(ctx context.Context, keys *credentials) error {
 
 	plan.Secrets = []string{keys.secret}
 	plan.Prefix = "bystanders/"
-	if r.bystanders, err = r.startCallers(ctx, "bystanders", plan); err != nil {
+	if r.bystanders, err = r.startCallers(ctx, "bystanders", r.store.dir, plan); err != nil {
 		return err
 	}
 	plan.Load = r.load
 	plan.Secrets = secrets
 	plan.Prefix = fleet.InstancePrefix
 	// The load must not delay the bystanders on their own side.
-	r.callers, err = r.startCallers(ctx, "load", plan, "nice", "-n", "5")
+	r.callers, err = r.startCallers(ctx, "load", r.store.dir, plan, "nice", "-n", "5")
 	return err
 }
 
 // startCallers returns when the callers of a plan are connected.
-func (r *overloadRun) startCallers(ctx context.Context, name string, plan overload.Plan, wrapper ...string) (*callerProcess, error) {
+func (o *options) startCallers(ctx context.Context, name, dir string, plan overload.Plan, wrapper ...string) (*callerProcess, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	command := append(wrapper, "taskset", "-c", r.fleet.instanceCPUs, self, "overload-callers")
-	p, err := startCallerProcess(ctx, name, r.store.dir, plan, command...)
+	command := append(wrapper, "taskset", "-c", o.fleet.instanceCPUs, self, "overload-callers")
+	p, err := startCallerProcess(ctx, name, dir, plan, command...)
 	if err != nil {
 		return nil, err
 	}

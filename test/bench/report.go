@@ -32,6 +32,7 @@ func each(all []result, of func(result) float64) (numbers []float64) {
 func perSecond(r result) float64 { return r.PerSecond }
 func p50(r result) float64       { return r.P50 }
 func p99(r result) float64       { return r.P99 }
+func slowest(r result) float64   { return r.Max }
 
 // Processor time for one operation, in microseconds.
 func serverMicros(r result) float64 { return r.ServerCPU / float64(r.Operations) * 1e6 }

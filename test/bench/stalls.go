@@ -110,7 +110,7 @@ func (o *options) reportStalls(all []*stallSeries) error {
 			snapshots, segments = append(snapshots, fmt.Sprint(total.snapshots)), append(segments, fmt.Sprint(total.segments))
 		}
 		t.row(s.store.name(), fmt.Sprintf("%.1f", s.median(p50)), fmt.Sprintf("%.1f", s.median(p99)), s.showRatio(&last.series, p99),
-			fmt.Sprintf("%.0f", s.median(func(r result) float64 { return r.Max })),
+			fmt.Sprintf("%.0f", s.median(slowest)),
 			strings.Join(slow, ", "), strings.Join(snapshots, ", "), strings.Join(segments, ", "), failures(&s.series), elections(&s.series))
 	}
 	return t.publish(o.reports, "stalls")
