@@ -15,6 +15,28 @@ import (
 
 const typedPassword = " open sesame"
 
+// environmentsPromises tries what the guide says of a bad value in production, and of on-call.
+const environmentsPromises = `
+$ sed -i.bak 's/timeout: 10/timeout: 0/' environments/prod.yaml
+$ fencekv apply prod.target.yaml   # fails
+…
+stage 1 of 3: one instance of each service
+fencekv: the rollout failed: … refused the values: …
+the old values are back in the store
+rolled back: 6 of 6 consumers healthy
+$ mv environments/prod.yaml.bak environments/prod.yaml
+$ become oncall && fencekv history cfg/prod/web/ --limit 1
+REVISION  WRITTEN  AUTHOR  REASON  KEYS
+…  release  Prepare for the sale  update db/pool
+…
+$ fencekv rollback cfg/prod/web/ --yes --reason 'the database is overloaded'
+…
+$ fencekv rollout status cfg/prod/web/ --watch
+…
+state  healthy: 2 of 2 consumers healthy
+…
+`
+
 // companyPromises tries what the guides say without showing it, and pipeline.sh. SOPS stands for their recipe.
 const companyPromises = `
 $ true | fencekv put secrets/prod/api/webhook/key -   # fails
@@ -100,7 +122,7 @@ func TestCompany(t *testing.T) {
 		}
 	}
 
-	c.follow(environments, "prod.target.yaml")
+	c.follow(environments+consoleBlock(environmentsPromises), "prod.target.yaml")
 	c.checkOnlyCanariesLogged("timeout must be positive")
 	c.follow(secrets, "web-passwords.target.yaml")
 	c.checkOnlyCanariesLogged("the database refuses the password")
@@ -108,6 +130,10 @@ func TestCompany(t *testing.T) {
 		query := `jq -r 'select(.principal == "security" and .keys == ["secrets/prod/web/db/password"]) | .code' /var/log/fencekv/audit.log`
 		harness.Await(t, "an audit log to have "+code, func() bool { return strings.Contains(c.onAll(query), code) })
 	}
+	refusals := `jq -c 'select(.code == "forbidden") | [.principal, .key]' /var/log/fencekv/audit.log`
+	harness.Await(t, "an audit log to have the attempt of oncall", func() bool {
+		return strings.Contains(c.onAll(refusals), `["oncall","secrets/prod/web/db/password"]`)
+	})
 	recipe := strings.TrimSpace(page.Code(secrets, "bash")[0])
 	c.follow(consoleBlock(strings.ReplaceAll(companyPromises, "SOPS", recipe)), "")
 	if note := regexp.MustCompile(`.* without a health check.*`).FindString(c.reader.terminals[""].shown()); note != "" {

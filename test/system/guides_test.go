@@ -73,7 +73,7 @@ func TestGuides(t *testing.T) {
 // If TestFilesPage fails, a file becomes other keys or types than the manual shows.
 func TestFilesPage(t *testing.T) {
 	t.Parallel()
-	followPage(t, "configure/files", "")
+	followText(t, readPage(t, "configure/files")+guideFile(t, "overrides.md"), "")
 }
 
 // commands returns the commands in the sh blocks of a page.

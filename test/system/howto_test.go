@@ -27,11 +27,45 @@ func TestHowTo(t *testing.T) {
 	}
 }
 
-// If TestRolloutsPage fails, a bad change stays in the store, or a paused pipeline undoes a hotfix.
+// If TestRolloutsPage fails, a bad change stays in the store, or a paused pipeline overwrites a hotfix.
 func TestRolloutsPage(t *testing.T) {
 	t.Parallel()
 	needTools(t, "nginx", "curl")
-	followPage(t, "configure/rollouts", "")
+	followText(t, readPage(t, "configure/rollouts")+consoleBlock(`
+$ echo 'timeout: 20s' >shop.yaml
+$ fencekv diff shop.target.yaml --out plan
+…
+$ fencekv apply plan --reason slower --check 'curl -sf --unix-socket web1/http.sock shop'
+…
+update shop/timeout (v3 -> shop.yaml:1)
+-10s
++20s
+
+plan: 0 to add, 1 to update, 0 to delete
+1 change applied
+stage 1 of 3: one instance of each service
+1 of 1 admitted consumer healthy, 1 held back, baking for 1s
+with the change: web…
+…
+2 of 2 affected consumers healthy, baking for 1s
+with the change: web1, web2
+rolled out: 2 of 2 consumers healthy
+$ echo 'timeout: 30s' >shop.yaml
+$ fencekv apply shop.target.yaml --stages= --bake 1h --reason paused
+…
+2 of 2 affected consumers healthy, baking for 1h0m0s
+…
+<Ctrl-Z>
+$ echo 'timeout: 40s' >shop.yaml
+$ fencekv apply shop.target.yaml --wait 1m --reason hotfix
+…
+$ fg   # fails
+…
+nothing was undone, because somebody else has taken over shop/
+…
+$ fencekv get shop/timeout
+40s
+`), "")
 }
 
 // deaths continues recipes with a holder that is killed or frozen.
