@@ -13,7 +13,7 @@ import { Config } from "./lib/config.js";
 import { consume } from "./lib/consumer.js";
 import { documentsOf, parseDocument } from "./lib/document.js";
 import { encode, jsonOf, latin1, pathOf, post, randomId, storeIdOf } from "./lib/encoding.js";
-import { textOf } from "./lib/encoding.js";
+import { merge, textOf } from "./lib/encoding.js";
 import { checkNoOptions, errorOf, invalid, LockLostError } from "./lib/errors.js";
 import { Follower } from "./lib/follow.js";
 import { healthOptionsOf } from "./lib/healthcheck.js";
@@ -374,7 +374,8 @@ export class Client {
       "Content-Type": contentType,
       ...request.headers,
     };
-    return jsonOf(await this.#nodes.write({ ...request, headers, requestId, requestBase, signal }));
+    const complete = merge(request, { headers, requestId, requestBase, signal });
+    return (await this.#nodes.write(complete)).json;
   }
 
   async #acquire(resource, { signal, waitMs = 0, value, ...fields }, confirms = false) {

@@ -3,6 +3,9 @@
 import { checkField } from "./conditions.js";
 import { invalid } from "./errors.js";
 
+const MAX_UTF8_BYTE = 0xf4;
+const HEX_DIGITS = "0123456789abcdef";
+
 // Nodes of older releases name no store.
 export function storeIdOf({ headers }) {
   return headers.get("Fence-Store") ?? undefined;
@@ -21,9 +24,22 @@ export function post(path, fields) {
   return { method: "POST", path, headers, body: JSON.stringify(fields, checkField) };
 }
 
+/**
+ * Is { ...fields, ...more } for the path of every call. Node.js 20 is slow to add a field to the
+ * result of a spread, which shows in the benchmark's rows javascript-read and javascript-put.
+ * @param {object | undefined} fields @param {object | undefined} more @returns {any}
+ */
+export function merge(fields, more) {
+  return Object.assign({}, fields, more);
+}
+
 export function present(fields) {
-  const absent = [undefined, null, false, ""];
-  return Object.entries(fields).filter(([, value]) => !absent.includes(value));
+  return Object.entries(fields).filter(([, value]) => isPresent(value));
+}
+
+/** @param {unknown} value */
+export function isPresent(value) {
+  return value !== undefined && value !== null && value !== false && value !== "";
 }
 
 export function bytesOf({ value, valueBase64 }) {
@@ -47,6 +63,9 @@ export function jsonOf({ bytes }) {
 }
 
 export function textOf(bytes) {
+  // An exception costs much in the benchmark's row javascript-read. Compressed or encrypted values
+  // need none, because they soon have a byte that UTF-8 never uses.
+  if (bytes.subarray(0, 256).some((byte) => byte > MAX_UTF8_BYTE)) return null;
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
   } catch {
@@ -70,5 +89,7 @@ export async function briefId() {
 }
 
 export function hexOf(bytes) {
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  let hex = "";
+  for (const byte of bytes) hex += HEX_DIGITS[byte >> 4] + HEX_DIGITS[byte & 15];
+  return hex;
 }

@@ -83,7 +83,10 @@ export class Exchange {
   async bytes() {
     const chunks = [];
     let size = 0;
-    for await (const chunk of this.chunks()) {
+    // The generator chunks() would cost too much in the benchmark's rows.
+    while (this.#reader) {
+      const { value: chunk, done } = await this.#reader.read();
+      if (done) break;
       chunks.push([chunk, size]);
       size += chunk.length;
       if (size > MAX_ANSWER) throw new Error("the response is too long");

@@ -3,7 +3,8 @@
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
 import { Census } from "./census.js";
 import { DirectHttp } from "./direct.js";
-import { briefId, jsonOf, pathOf, post, present, randomId, storeIdOf } from "./encoding.js";
+import { briefId, isPresent, jsonOf, merge, pathOf, post, present } from "./encoding.js";
+import { randomId, storeIdOf } from "./encoding.js";
 import { Endpoints, hasName } from "./endpoints.js";
 import { checkNoOptions, checkNotString, errorOf, failureOf, hintsOf, invalid } from "./errors.js";
 import { otherStoreError, problemError, replacedError, strangerError } from "./errors.js";
@@ -109,8 +110,7 @@ export class Nodes {
     const slow = request.waitEnd || request.path.startsWith("/v1/rollback/");
     const brief = this.#timeoutMs <= MAX_BRIEF_TIMEOUT_MS && !slow;
     const requestId = await (brief ? briefId() : randomId());
-    const identity = { requestId, requestBase, storeId, newId: true };
-    return this.send({ ...request, ...identity, deadline });
+    return this.send(merge(request, { requestId, requestBase, storeId, newId: true, deadline }));
   }
 
   // Makes attempts until one succeeds, one is refused, or the time is up. A request may have:
@@ -125,7 +125,7 @@ export class Nodes {
   async send(request) {
     const { signal, waitEnd = 0, once } = request;
     const { deadline = new Deadline(this.#timeoutMs) } = request;
-    request = { ...request, deadline, lane: waitEnd ? "wait" : request.lane };
+    request = merge(request, { deadline, lane: waitEnd ? "wait" : request.lane });
     const { attemptMs = Math.max(this.#timeoutMs / 3, 1000) } = request;
     const leastMs = Math.min(attemptMs, this.#timeoutMs) / 3; // that an attempt needs
     let state = { ...FIRST_ATTEMPT, inDoubt: request.inDoubt ?? false };
@@ -310,6 +310,7 @@ export class Nodes {
     return exchange.limit(limitMs, ask()).catch(() => undefined).finally(() => exchange.close());
   }
 
+  // Returns the whole response. Unless the method is GET, its field json has the parsed body.
   async #attempt(endpoint, request, limitMs) {
     const sent = new Stopwatch();
     const wait = new Exchange(request.signal);
@@ -319,7 +320,7 @@ export class Nodes {
       ({ sent, headers: response.headers, bytes: await exchange.bytes() }));
     try {
       const whole = await wait.limit(limitMs, answer, request.deadline);
-      if (request.method !== "GET") jsonOf(whole); // a proxy may have cut it short
+      if (request.method !== "GET") whole.json = jsonOf(whole); // a proxy may have cut it short
       tracked.succeeded();
       return whole;
     } catch (cause) {
@@ -448,8 +449,7 @@ export function isConfidential(endpoint) {
 
 // fetch would refuse a bad header, too, but that would look like a lost connection.
 function headersOf({ headers, requestId, requestBase, storeId }, secret) {
-  const fields = present({
-    ...headers,
+  const all = merge(headers, {
     // Without quotes, a node ignores an ID that looks like a tracer's.
     "Request-Id": /^(\||00-)/.test(requestId ?? "") ? JSON.stringify(requestId) : requestId,
     "Request-Base": requestBase,
@@ -457,7 +457,14 @@ function headersOf({ headers, requestId, requestBase, storeId }, secret) {
     Via: OWN_VIA,
     Authorization: secret && `Bearer ${secret}`,
   });
-  const [bad] = fields.find(([, value]) => /[^ -~\x80-\xff]/.test(value)) ?? [];
-  if (bad) throw invalid(`${bad} can't be sent.\nUse one line of plain text.`);
-  return Object.fromEntries(fields);
+  const fields = {};
+  for (const name of Object.keys(all)) {
+    const value = all[name];
+    if (!isPresent(value)) continue;
+    if (/[^ -~\x80-\xff]/.test(value)) {
+      throw invalid(`${name} can't be sent.\nUse one line of plain text.`);
+    }
+    fields[name] = value;
+  }
+  return fields;
 }

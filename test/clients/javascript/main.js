@@ -13,6 +13,7 @@ import config from "./config.js";
 import connections from "./connections.js";
 import documents from "./document.js";
 import { gates, isNode } from "./driver.js";
+import encoding from "./encoding.js";
 import endpoints from "./endpoints.js";
 import health from "./health.js";
 import history from "./history.js";
@@ -42,7 +43,7 @@ if (versions.deno) {
 // The stories with short leases begin after the rush of starting the clusters.
 const stories = Object.entries({
   ...cluster, ...endpoints, ...requests, ...stores, ...history, ...documents, ...watches,
-  ...conditions,
+  ...conditions, ...encoding,
   ...health,
   ...connections,
   ...config, ...register, ...busy, ...locks,
