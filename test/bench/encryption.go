@@ -18,9 +18,9 @@ func encryption(ctx context.Context, o *options) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	key := filepath.Join(dir, "key")
-	if out, err := exec.Command(o.fencekv, "access", "new-key", key).CombinedOutput(); err != nil {
-		return fmt.Errorf("make a key: %w: %s", err, out)
+	key, err := newKey(o.fencekv, dir)
+	if err != nil {
+		return err
 	}
 	t := &table{}
 	fmt.Fprintf(t, "Medians of %d rounds; ratio is of encrypted to plain, with the least and the most of a round in brackets. %s\n\n", o.rounds, machine())
@@ -31,6 +31,15 @@ func encryption(ctx context.Context, o *options) error {
 		}
 	}
 	return t.publish(o.reports, "encryption")
+}
+
+// newKey returns the file of a new encryption key in dir.
+func newKey(binary, dir string) (string, error) {
+	key := filepath.Join(dir, "key")
+	if out, err := exec.Command(binary, "access", "new-key", key).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("make a key: %w: %s", err, out)
+	}
+	return key, nil
 }
 
 // withBothKinds calls use with a new plain cluster and a new encrypted one, in that order.

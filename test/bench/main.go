@@ -6,6 +6,7 @@
 //	bench encryption  what encrypted data directories cost writes and restarts
 //	bench overload    what loads that saturate a node do to bystanders, beside the last two releases
 //	bench stalls      how long large writes wait for snapshots, beside etcd
+//	bench gaps        how long small writes and renewals wait for snapshots, backups and restores
 //	bench processor   the writes of plain HTTP callers at nodes with one processor, beside a release
 //	bench connections what it costs to open a connection for each request
 //	bench growth      what much of anything does to a write and a read
@@ -60,6 +61,7 @@ type options struct {
 	callers   []int         // of peers, protection and registrations; nil for those of each row
 	fleet     fleetOptions  // of fleet, and of that row of peers
 	overload  overloadOptions
+	gaps      gapOptions
 	beside    []string // see builds
 	megabytes int64    // of a store with large values
 	nodes     int      // of each cluster of fencekv; 0 for three
@@ -90,10 +92,10 @@ func run(ctx context.Context, args []string) error {
 	commands := map[string]func(context.Context, *options) error{
 		"peers": peers, "protection": protection, "encryption": encryption, "overload": overloads, "growth": growth, "endurance": endurance,
 		"restart": restart, "leases": leases, "connections": connections, "replicas": replicas, "registrations": registrations,
-		"fleet": fleets, "footprint": footprint, "change": change, "stalls": stalls, "processor": processor,
+		"fleet": fleets, "footprint": footprint, "change": change, "stalls": stalls, "gaps": gaps, "processor": processor,
 	}
 	if len(args) == 0 || commands[args[0]] == nil {
-		return errors.New("which of peers, protection, encryption, overload, stalls, processor, connections, growth, endurance, leases, registrations, fleet, change, replicas, restart, footprint?")
+		return errors.New("which of peers, protection, encryption, overload, stalls, gaps, processor, connections, growth, endurance, leases, registrations, fleet, change, replicas, restart, footprint?")
 	}
 	o := options{peers: peerNames, callers: []int{1, 64}, duration: 5 * time.Second, keys: 1_000_000, rounds: 3}
 	if args[0] == "peers" {
@@ -115,11 +117,14 @@ func run(ctx context.Context, args []string) error {
 	if args[0] == "processor" {
 		o.callers, o.duration, o.beside = []int{500, 1}, 3*time.Second, []string{"0.8.0"}
 	}
+	if args[0] == "gaps" {
+		o.rounds, o.duration, o.beside = 1, 2*time.Minute, []string{"0.10.0"}
+	}
 	f := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	f.StringVar(&o.fencekv, "fencekv", "../../bin/fencekv", "`binary` under measurement")
 	f.StringVar(&o.before, "before", "", "another fencekv `binary` for peers to compare with")
-	f.Func("beside", "`list` of other builds for stalls and processor: releases, binaries, or none\n(default: 0.8.0 for processor)", o.setBeside)
-	f.Int64Var(&o.megabytes, "megabytes", 230, "`size` of the store in stalls")
+	f.Func("beside", "`list` of other builds for stalls, gaps and processor: releases, binaries, or none\n(default: 0.10.0 for gaps, and 0.8.0 for processor)", o.setBeside)
+	f.Int64Var(&o.megabytes, "megabytes", 230, "`size` of the store in stalls and gaps")
 	f.StringVar(&o.python, "python", "/usr/bin/python3", "`binary` that can import etcd3, for the rows of Python")
 	f.StringVar(&o.etcd, "etcd", "../../bin/etcd", "`binary` to compare with")
 	f.StringVar(&o.nats, "nats", "../../bin/nats-server", "`binary` to compare with")
@@ -134,7 +139,7 @@ func run(ctx context.Context, args []string) error {
 	f.Int64Var(&o.written, "written", 0, "`number` of those keys that footprint and the row memory overwrite (default: all)")
 	f.Func("settings", "`list` of the settings of peers: zones, regions, loopback\n(default: all, and loopback gets half of -duration)",
 		o.setList(&o.settings, settingNames()))
-	f.Float64Var(&o.rate, "rate", 0, "`calls` a second in the rows fixed-write and fixed-read, and in stalls\n(default: half of the slowest store's highest rate, and 200 in stalls)")
+	f.Float64Var(&o.rate, "rate", 0, "`calls` a second in the rows fixed-write and fixed-read, and in stalls and gaps\n(default: half of the slowest store's highest rate, and 200 in stalls and gaps)")
 	f.Func("rows", "`list` of the rows of peers: "+strings.Join(rowNames(), ", "), o.setList(&o.rows, rowNames()))
 	f.Func("peers", "`list` of the stores to compare with: etcd, nats, or none", o.setList(&o.peers, append(peerNames, "none")))
 	f.Func("callers", "`list` of the numbers of callers for peers, protection, encryption, processor and registrations, such as 1,64", o.setCallers)
@@ -143,6 +148,7 @@ func run(ctx context.Context, args []string) error {
 	f.BoolVar(&o.quick, "quick", false, "use one connection instead of looking for the best number")
 	o.addFleetFlags(f, args[0])
 	o.addOverloadFlags(f)
+	o.addGapFlags(f)
 	if err := f.Parse(args[1:]); err != nil {
 		return err
 	}
