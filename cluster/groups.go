@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"runtime"
 	"time"
 
 	"github.com/fencekv/fencekv/cluster/internal/lifetime"
@@ -73,6 +74,9 @@ func (p *proposer) run() {
 			g.writes = renewals.awaitReports(p.queue, &g.renewals)
 		}
 		p.store.Unasked.Store(false)
+		// Go runs a goroutine that was just woken before all others. With one processor, the first write would leave
+		// without those whose handlers are ready.
+		runtime.Gosched()
 		open.newest = time.Now()
 		p.beginGroup(g, raftfix.MaxGroupBytes-open.bytes)
 		if g.renewed != nil {
