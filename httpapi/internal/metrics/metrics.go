@@ -166,6 +166,8 @@ type sample struct {
 	lists     int64
 	watchers  int64
 	window    float64
+	stuck     int // rollouts, like continued
+	continued int
 }
 
 func (s sample) ageSeconds() float64 {
@@ -194,8 +196,8 @@ func gauges() []gauge {
 		newGauge("waiters", "Acquires in queues.", func(s sample) float64 { return float64(s.counts.Waiters) }),
 		newGauge("waiters_limit", "Most acquires that can be in queues.", func(sample) float64 { return fsm.MaxWaitersTotal }),
 		newGauge("sweeps", "Pieces of work that were too large for one log entry, and continue in later ones.", func(s sample) float64 { return float64(len(slices.Collect(s.state.Sweeps()))) }),
-		newGauge("rollouts_stuck", "Rollouts whose pipeline has ended without finishing or undoing them, and that no node continues.", func(s sample) float64 { n, _ := rollouts.CountStuck(s.state); return float64(n) }),
-		newGauge("rollouts_continued", "Rollouts that a node continues, because their pipeline is gone.", func(s sample) float64 { _, n := rollouts.CountStuck(s.state); return float64(n) }),
+		newGauge("rollouts_stuck", "Rollouts whose pipeline has ended without finishing or undoing them, and that no node continues.", func(s sample) float64 { return float64(s.stuck) }),
+		newGauge("rollouts_continued", "Rollouts that a node continues, because their pipeline is gone.", func(s sample) float64 { return float64(s.continued) }),
 		newGauge("request_records", "Request records kept.", func(s sample) float64 { return float64(s.counts.Requests) }),
 		newGauge("request_records_limit", "Most request records that can be kept.", func(s sample) float64 { return float64(s.state.RecordLimit()) }),
 		newGauge("request_hashes", "Requests whose record has gone before the end of their window.", func(s sample) float64 { return float64(s.state.RequestHashCount()) }),
@@ -257,6 +259,7 @@ func (c nodeCollector) Collect(to chan<- prometheus.Metric) {
 		requests:  used.Requests, bodies: used.BodyBytes, lists: used.ListBytes, watchers: used.Watchers,
 		window: c.node.RequestWindow().Seconds(),
 	}
+	s.stuck, s.continued = rollouts.CountStuck(state)
 	for _, g := range gauges() {
 		to <- prometheus.MustNewConstMetric(g.desc, prometheus.GaugeValue, g.value(s))
 	}
