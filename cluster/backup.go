@@ -17,6 +17,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/state/backupdir"
+	"github.com/fencekv/fencekv/internal/sys/bulk"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/internal/trouble"
 	"github.com/fencekv/fencekv/snapshot"
@@ -87,6 +88,7 @@ type backups struct {
 	wall     func() time.Time
 	log      hclog.Logger
 	troubles *trouble.Set
+	pace     *bulk.Pace // the directory may be on the disk of the log
 	status   atomic.Pointer[BackupStatus]
 
 	// Owned by the goroutine of run.
@@ -193,7 +195,7 @@ func (b *backups) save(state *fsm.State, current time.Time) error {
 	if len(b.plan.Recipients) > 0 {
 		f.Path += backupdir.AgeExtension
 	}
-	if err := saveBackup(&f, state, b.plan.Recipients); err != nil {
+	if err := saveBackup(&f, state, b.plan.Recipients, b.pace); err != nil {
 		return err
 	}
 	keep := b.plan.Keep

@@ -13,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/state/backupdir"
 	"github.com/fencekv/fencekv/internal/state/backupfile"
+	"github.com/fencekv/fencekv/internal/sys/bulk"
 	"github.com/fencekv/fencekv/internal/sys/durable"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/snapshot"
@@ -83,7 +84,7 @@ func (b *backups) removeOld(keep int) error {
 		files = slices.Concat(files[i:i+1], files[:i], files[i+1:])
 	}
 	for _, f := range files[:max(0, len(files)+1-keep)] {
-		err = errors.Join(err, os.Remove(f.Path))
+		err = errors.Join(err, b.pace.Remove(f.Path))
 	}
 	return err
 }
@@ -91,13 +92,13 @@ func (b *backups) removeOld(keep int) error {
 // saveBackup writes the state to f.Path, and fills in f by reading it again before the file gets its name. So
 // a backup that cannot be read is noticed now, and not when it is needed. The node may have none of the
 // recipients' keys, so it adds one that it forgets afterwards.
-func saveBackup(f *backupdir.File, state *fsm.State, recipients []*age.X25519Recipient) error {
+func saveBackup(f *backupdir.File, state *fsm.State, recipients []*age.X25519Recipient, pace *bulk.Pace) error {
 	throwaway, err := keyfile.Generate()
 	if err != nil {
 		return err
 	}
 	return durable.WriteFile(f.Path, 0o600, func(file *os.File) error {
-		w, err := backupfile.Encrypt(file, state.ClusterID(), state.Revision(), recipients, throwaway.Recipient())
+		w, err := backupfile.Encrypt(pace.Writer(file, file), state.ClusterID(), state.Revision(), recipients, throwaway.Recipient())
 		if err != nil {
 			return err
 		}

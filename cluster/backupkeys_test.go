@@ -240,7 +240,7 @@ func BenchmarkBackupMemory(b *testing.B) {
 				peak := before
 				for b.Loop() {
 					during(func() {
-						if err := saveBackup(&f, state, keys.Recipients()); err != nil {
+						if err := saveBackup(&f, state, keys.Recipients(), nil); err != nil {
 							b.Error(err)
 						}
 					}, func() { peak = max(peak, live()) })

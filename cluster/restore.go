@@ -16,6 +16,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/state/epoch"
+	"github.com/fencekv/fencekv/internal/sys/bulk"
 	"github.com/fencekv/fencekv/internal/sys/memory"
 	"github.com/fencekv/fencekv/snapshot"
 )
@@ -41,6 +42,7 @@ const MaxMinEpoch = epoch.Max
 type restorer struct {
 	dir       string // for uploads
 	encrypted bool   // dir is
+	pace      *bulk.Pace
 	life      *lifetime.Lifetime
 	members   *roster.Membership
 	store     *machine.Store
@@ -133,9 +135,9 @@ func (r *restorer) receive(from io.Reader, o RestoreOrder) (*upload, error) {
 		r.uploading.Store(false)
 		return nil, fmt.Errorf("make file for image: %w", err)
 	}
-	image := &upload{file: file, discard: func() {
+	image := &upload{file: file, pace: r.pace, discard: func() {
 		_ = file.Close()
-		_ = os.Remove(file.Name())
+		_ = r.pace.Remove(file.Name())
 		r.uploading.Store(false)
 	}}
 	if err := image.fill(from, r.store.State(), r.encrypted); err != nil {

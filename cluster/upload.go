@@ -10,6 +10,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/state/format1"
+	"github.com/fencekv/fencekv/internal/sys/bulk"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/snapshot"
 )
@@ -20,6 +21,7 @@ const imagePattern = "incoming-*.fksnap"
 // upload is a verified image in a file.
 type upload struct {
 	file    *os.File
+	pace    *bulk.Pace
 	key     *age.X25519Identity // of file, and only in memory; nil in a plain directory
 	sum     [sha256.Size]byte
 	info    snapshot.Info
@@ -57,13 +59,14 @@ func (u *upload) fill(from io.Reader, into *fsm.State, encrypt bool) error {
 
 // save writes the file, and returns the size of the image.
 func (u *upload) save(image io.Reader, encrypt bool) (n int64, err error) {
+	file := u.pace.Writer(u.file, u.file)
 	if !encrypt {
-		return io.Copy(u.file, image)
+		return io.Copy(file, image)
 	}
 	if u.key, err = keyfile.NewIdentity(); err != nil {
 		return 0, err
 	}
-	plain, err := age.Encrypt(u.file, u.key.Recipient())
+	plain, err := age.Encrypt(file, u.key.Recipient())
 	if err != nil {
 		return 0, err
 	}

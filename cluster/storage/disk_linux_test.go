@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
+	"syscall"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -67,6 +69,31 @@ func TestDeleteOnFullDisk(t *testing.T) {
 	}
 	must(t, s.Close())
 	must(t, mustOpenStores(t, disk.Path()).Log.StoreLog(testEntry(11, 1)))
+}
+
+// If this fails, a snapshot that has filled the disk keeps it full until the next start.
+func TestSnapshotOnFullDisk(t *testing.T) {
+	disk := harness.NewDisk(t, 64)
+	s := mustOpenStores(t, disk.Path())
+	_, trans := raft.NewInmemTransport("n1")
+	sink, err := s.Snapshots.Create(1, 1, 1, raft.Configuration{}, 1, trans)
+	must(t, err)
+	for part := make([]byte, 1<<20); err == nil; {
+		_, err = sink.Write(part)
+	}
+	if !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("the snapshot ends with %v", err)
+	}
+	_ = sink.Cancel() // which repeats that
+	if left, err := os.ReadDir(filepath.Join(disk.Path(), "raft", "snapshots")); len(left) > 0 || err != nil {
+		t.Errorf("%v is left: %v", left, err)
+	}
+	if free := disk.Free(); free < 16<<20 {
+		t.Errorf("only %d bytes are free", free)
+	}
+	must(t, s.Close())
+	runtime.KeepAlive(sink)
+	runtime.GC() // closes the file that Raft has left open, so that the disk can be unmounted
 }
 
 // If this fails, a node accepts large writes on a full disk, refuses them for good, or loses the small ones that still fit.

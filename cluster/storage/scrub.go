@@ -56,7 +56,10 @@ func (s *sealedSnapshots) removeBefore(index uint64) error {
 		if err := os.Rename(dir, dir+snapshotTmp); err != nil {
 			return err
 		}
-		if err := os.RemoveAll(dir + snapshotTmp); err != nil {
+		free := s.hold(dir + snapshotTmp)
+		err := os.RemoveAll(dir + snapshotTmp)
+		free()
+		if err != nil {
 			return err
 		}
 	}

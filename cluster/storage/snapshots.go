@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/fencekv/fencekv/internal/sys/bulk"
 	"github.com/fencekv/fencekv/internal/sys/durable"
 )
 
@@ -30,7 +31,8 @@ type sealedSnapshots struct {
 	inner  *raft.FileSnapshotStore
 	dir    string // …/snapshots
 	logger hclog.Logger
-	own    *ownFiles // nil until the stores are open
+	own    *ownFiles // nil until the stores are open, like pace
+	pace   *bulk.Pace
 }
 
 // openSnapshots opens base/snapshots and removes snapshots that a crash has left unfinished.
@@ -83,6 +85,9 @@ func (s *sealedSnapshots) Create(version raft.SnapshotVersion, index, term uint6
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("seal snapshot: %w", err), sink.Cancel())
+	}
+	if sink, err = s.paceSink(sink, dir); err != nil {
+		return nil, err
 	}
 	summed := summedSink{sink, dir, crc32.New(castagnoli)}
 	return &notedSink{SnapshotSink: summed, own: s.own, file: snapshotFile{index, filepath.Join(s.dir, sink.ID())}}, nil

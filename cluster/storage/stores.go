@@ -21,6 +21,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"github.com/hashicorp/raft-wal/fs"
 
+	"github.com/fencekv/fencekv/internal/sys/bulk"
 	"github.com/fencekv/fencekv/internal/sys/dirkeys"
 	"github.com/fencekv/fencekv/internal/sys/durable"
 )
@@ -97,6 +98,8 @@ type Stores struct {
 	Snapshots raft.SnapshotStore
 
 	Watch *Watchdog // over all of them; nil for stores in memory
+
+	Pace *bulk.Pace // for large files on the same disk; nil for stores in memory
 
 	SegmentBytes int64 // disk space of each file of Log, however little it holds
 
@@ -176,7 +179,7 @@ func Open(cfg Config) (*Stores, error) {
 		}
 	}
 	return confirmDamage(cfg.raftPath(), func() (*Stores, error) {
-		s := &Stores{SegmentBytes: int64(cfg.segmentSize)}
+		s := &Stores{Pace: new(bulk.Pace), SegmentBytes: int64(cfg.segmentSize)}
 		if err := s.open(cfg); err != nil {
 			return nil, errors.Join(err, s.Close())
 		}
@@ -205,7 +208,7 @@ func (s *Stores) open(cfg Config) error {
 	}
 	s.close = append(s.close, own.close)
 	stable.file = own.stable
-	files := &walFiles{VFS: fs.New(), steps: &watch.logSteps, own: own}
+	files := &walFiles{VFS: fs.New(), steps: &watch.logSteps, own: own, pace: s.Pace, blocks: heldBlocks{hold: s.Pace.Hold}}
 	wal, err := openWAL(cfg.raftPath("wal"), stable, cfg, files)
 	if err != nil {
 		return fmt.Errorf("open log store: %w", err)
@@ -240,6 +243,7 @@ func (s *Stores) open(cfg Config) error {
 	}
 
 	own.snapshots, snapshots.own, log.own, log.files, s.own = snapshots, own, own, files, own
+	snapshots.pace = s.Pace
 	own.lostVote = &lostVote{path: cfg.raftPath(lostVoteFile), own: own, stable: stable}
 	stable.lostVote = own.lostVote
 	go watch.run()

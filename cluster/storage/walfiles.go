@@ -9,14 +9,17 @@ import (
 
 	"github.com/hashicorp/raft-wal/types"
 
+	"github.com/fencekv/fencekv/internal/sys/bulk"
 	"github.com/fencekv/fencekv/internal/sys/platform"
 )
 
 // walFiles is the file system for the segments of the log.
 type walFiles struct {
 	types.VFS
-	steps *atomic.Uint64 // see Watchdog.logSteps
-	own   *ownFiles
+	steps  *atomic.Uint64 // see Watchdog.logSteps
+	own    *ownFiles
+	pace   *bulk.Pace
+	blocks heldBlocks
 
 	// notCreated is why the newest Create has failed. raft-wal only logs that, and then says that its segment is sealed.
 	notCreated atomic.Pointer[error]
@@ -64,7 +67,7 @@ func (w *walFiles) OpenReader(dir, name string) (types.ReadableFile, error) {
 
 func (w *walFiles) watch(dir, name string, file types.WritableFile) *walFile {
 	held := w.own.holdSegment(filepath.Join(dir, name), file.(openFile)) // raft-wal's files wrap an os.File
-	return &walFile{WritableFile: file, steps: w.steps, held: held}
+	return &walFile{WritableFile: file, steps: w.steps, pace: w.pace, held: held}
 }
 
 // explain adds the cause to raft-wal's refusal of a sealed segment. It doesn't wrap the cause, because raft-wal never
@@ -89,6 +92,7 @@ func (w *walFiles) Delete(dir, name string) error {
 	if err := w.own.checkDir(); err != nil {
 		return err
 	}
+	defer w.blocks.release(w.blocks.hold(path))
 	if err := os.Remove(path); !isGone(err) {
 		return err
 	}
@@ -99,6 +103,7 @@ func (w *walFiles) Delete(dir, name string) error {
 type walFile struct {
 	types.WritableFile
 	steps   *atomic.Uint64
+	pace    *bulk.Pace
 	held    *heldFile
 	written *fileMark // the end of the last complete write
 }
@@ -106,6 +111,7 @@ type walFile struct {
 // WriteAt implements types.WritableFile.
 func (f *walFile) WriteAt(batch []byte, offset int64) (int, error) {
 	n, err := f.WritableFile.WriteAt(batch, offset)
+	f.pace.NoteLogged(n)
 	if last := n - walFrameHeader; err == nil && last >= 0 {
 		f.written = &fileMark{offset + int64(last), [walFrameHeader]byte(batch[last:])}
 	}
