@@ -1319,8 +1319,8 @@ paths:
       x-traits: [Ordinary]
       x-values: true
       description: >-
-        Needs the right `read` on each layer. Changes that a rollout in stages holds back are undone
-        before the layers are merged. Keys that expire and the records of jobs are left out. The
+        Needs the right `read` on each layer. Changes that a rollout in stages holds back are left
+        out before the layers are merged. So are keys that expire, and the records of jobs. The
         status is 404 if a layer has no others, and is not optional.
       parameters:
         - name: layer
@@ -1368,7 +1368,7 @@ paths:
     post:
       operationId: abortRollout
       tags: [keys]
-      summary: Undo a rollout that is running or stuck
+      summary: Abort a rollout that is running or stuck
       x-handler: keys.AbortRollout
       x-needs: onResource(read)
       x-rights: "`read`, `write` and `rollout`, and `lock` or `admin` on the pipeline's lock"
@@ -2633,7 +2633,7 @@ components:
       in: header
       description: >-
         Any name. Writes of one author that follow each other with the same name are one change in a
-        tree's history, and are undone together. It has no effect below level 3.
+        tree's history, and are rolled back together. It has no effect below level 3.
       schema: {type: string}
     ChangeReason:
       name: Change-Reason
@@ -3129,15 +3129,15 @@ components:
           type: integer
           format: int64
           description: >-
-            Without it, the last change is undone. A revision that would delete all keys of the tree
-            gets `invalid_request`, unless it is the one just before the last change, or the
+            Without it, the last change is rolled back. A revision that would delete all keys of the
+            tree gets `invalid_request`, unless it is the one just before the last change, or the
             `previous` of a stuck rollout. It is required after a finished rollback in parts, and if
             other changes lie between the parts of the last one.
         only:
           type: array
           items: {type: integer, format: int64}
           description: >-
-            Instead of `to`: undo just the changes of these revisions, at most 100, with all their
+            Instead of `to`: roll back just these revisions' changes, at most 100, with all their
             parts. It gets `revision_mismatch` if a later change has written one of their keys, unless
             that key has its old value again. Nodes before 0.5.0 refuse it.
         ifUnchangedSince:
@@ -3946,15 +3946,15 @@ components:
         restoredAt:
           type: string
           format: date-time
-          description: The time of a restore after the change. That may have undone later changes.
+          description: The time of a restore after the change. That may have removed later changes.
         suspect: {$ref: "#/components/schemas/SuspectChange"}
 
     SuspectChange:
       type: object
       description: >-
         A change that was made since a consumer that refuses the keys was healthy. A `LatestChange`
-        has the first one if that is not the newest. It may be a change of another service, so undo
-        only what a `Cause` says.
+        has the first one if that is not the newest. It may be a change of another service, so roll
+        back only what a `Cause` says.
       required: [revision, at]
       properties:
         prefix: {type: string, description: That the consumer follows. Only in a `Cause`.}
@@ -3985,7 +3985,7 @@ components:
         undo: {type: array, items: {$ref: '#/components/schemas/Undo'}, description: All are needed.}
         rollout: {$ref: '#/components/schemas/RolloutRef'}
         partial: {type: boolean, description: "More consumers fail, whose prefixes you may not read."}
-        noUndo: {type: string, description: "Why no undo is advised, as a clause for people."}
+        noUndo: {type: string, description: "Why no rollback is advised, as a clause for people."}
 
     Undo:
       type: object

@@ -31,7 +31,7 @@ const (
 	RouteRollouts      = "/v1/rollouts"              // GET: List the latest rollout of each prefix.
 	RouteDocument      = "/v1/document/"             // GET: Read a tree as one typed document.
 	RouteConfig        = "/v1/config"                // GET: Read the merged document that a consumer may run now.
-	RouteAbort         = "/v1/abort/"                // POST: Undo a rollout that is running or stuck.
+	RouteAbort         = "/v1/abort/"                // POST: Abort a rollout that is running or stuck.
 	RouteAccept        = "/v1/accept/"               // POST: Keep the change of a rollout that is running or stuck.
 	RouteAdmission     = "/v1/admission"             // GET: Ask which changes a consumer must not use yet.
 	RouteTerraform     = "/v1/terraform/"            // GET: Read a Terraform state or its history. POST: Store a new version of a Terraform state. DELETE: Delete a Terraform state with all its versions. LOCK: Lock a Terraform state. UNLOCK: Unlock a Terraform state.

@@ -30,7 +30,7 @@ The command diff shows the changes without making them.
 TARGET is a YAML file that names the files and their prefix. By default, apply
 then deletes the keys that the files lack, tries the change on one instance of
 each service for a minute, and undoes it if that fails. A target of version 2
-refuses to revert a hotfix. See docs/configure/targets.md. In CI, add
+refuses to replace a hotfix. See docs/configure/targets.md. In CI, add
 --unattended, so that a killed job or a stuck rollout needs nobody's help.
 
 With FILE and PREFIX/ instead, apply deletes keys only with --prune, and undoes

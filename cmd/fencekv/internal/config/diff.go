@@ -49,7 +49,7 @@ func DiffCommand(a *cli.App) *cobra.Command {
 		Short: "Show what apply would change, or how two trees or versions differ",
 		Long: `Show what fencekv apply would change, for the same target or files. If the store
 would refuse the changes, diff says why and exits with 1, also with --exit-code.
-So it does if a target of version 2 would revert a hotfix.
+So it does if a target of version 2 would replace a hotfix.
 
 --out saves the plan for fencekv apply PLAN. diff PLAN shows a saved plan, and
 then checks that it can still be applied.

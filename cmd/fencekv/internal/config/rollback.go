@@ -27,8 +27,8 @@ func RollbackCommand(a *cli.App) *cobra.Command {
 		Use:   "rollback KEY [VERSION]  |  rollback PREFIX/ [REVISION]",
 		Short: "Go back to an earlier value of a key, or state of a tree",
 		Long: `Write an earlier value of a key again. Name its version, such as v1, which
-fencekv history KEY lists. Without one, rollback undoes the last write or
-delete. So a second rollback undoes the first.
+fencekv history KEY lists. Without one, it rolls back the last write or delete.
+So a second rollback takes back the first.
 
 This is a new write with the same rules as put, so the history keeps both. It is
 refused if somebody else writes the key at the same time.
@@ -37,12 +37,13 @@ Every rollback warns if a value has failed a rollout, or was overwritten before
 its rollout had finished. At a terminal, you can then still stop it.
 
 With PREFIX/, all keys under it return to a revision that fencekv history lists.
-Keys that were added since are deleted. Without a revision, rollback undoes the
+Keys that were added since are deleted. Without a revision, it rolls back the
 last change with all its parts, unless that was a rollback of the tree. It is
 one transaction if that fits. If a larger one is interrupted, run it again.
 
-With --only, it undoes just the changes of those revisions under PREFIX/, and
-keeps all others. It is refused if a later change has written one of their keys.
+With --only, it rolls back just the changes of those revisions under PREFIX/,
+and keeps all others. It is refused if a later change has written one of their
+keys.
 
 It shows the changes and asks first. A script must pass --yes. Then it takes the
 lock of the prefix, or uses the token you give. It changes nothing if an old
@@ -130,7 +131,7 @@ value is no longer kept, or if the tree changes meanwhile.`,
 	f.Define(cmd)
 	treeFlags.DefineFull(cmd)
 	cmd.Flags().BoolVar(&treeFlags.Dry, "dry-run", false, "only show what would change under PREFIX/")
-	cmd.Flags().StringSliceVar(&only, "only", nil, "undo just the changes of these `revisions` under PREFIX/, such as 12 or 12,15")
+	cmd.Flags().StringSliceVar(&only, "only", nil, "roll back just the changes of these `revisions` under PREFIX/, such as 12 or 12,15")
 	return cmd
 }
 

@@ -16,7 +16,7 @@ var ExceptionFlags = []string{ReplaceHotfixFlag, treefile.AcceptFlag}
 
 // DefineExceptions defines ExceptionFlags.
 func (f *Flags) DefineExceptions(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVar(&f.replaceHotfixes, ReplaceHotfixFlag, nil, "let a target revert the hotfix of this `key`; repeat it for each key")
+	cmd.Flags().StringArrayVar(&f.replaceHotfixes, ReplaceHotfixFlag, nil, "let a target replace the hotfix of this `key`; repeat it for each key")
 	cmd.Flags().StringArrayVar(&f.acceptedFiles, treefile.AcceptFlag, nil, "let this `file` of a target replace all its stored keys; repeat it for each file")
 }
 

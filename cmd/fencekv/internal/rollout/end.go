@@ -25,7 +25,7 @@ func abortCommand(a *cli.App) *cobra.Command {
 	var revision uint64
 	cmd := &cobra.Command{
 		Use:   "abort PREFIX/",
-		Short: "Stop a running or stuck rollout, and undo its change",
+		Short: "Stop a running or stuck rollout, and take its change back",
 		Long: `Stop a running or stuck rollout, and write the old values back in one
 transaction. The pipeline loses its lock, so its late writes are refused. It
 says who has aborted the rollout, and exits with 9.

@@ -45,7 +45,7 @@ Consumers are exec --watch, render --watch, and programs that report:
 RUNNING is the last revision with which a consumer was healthy, or the one with
 which it fails its health check. If one fails, the suspects are the changes
 between its last health and its first failure, in all prefixes that it follows.
-An undo is advised only if the failure points to one change.
+A rollback is advised only if the failure points to one change.
 
 The exit code is 9 if a consumer has refused or is lost, or a change is stuck
 and no node continues it. With --watch, it is also 9 if the rollout is undone.`,
