@@ -73,10 +73,12 @@ func TestDatabasesPage(t *testing.T) {
 	if report := db.read(t, `SELECT body FROM reports`); report != "report of B" {
 		t.Errorf("the report is %q, want that of B", report)
 	}
-	for _, said := range []string{saidByA, string(saidByB), string(rest)} {
-		if said == "" || !strings.Contains(page, "\n"+said) {
-			t.Errorf("the page does not show the output %q", said)
-		}
+	said, want := saidByA+string(saidByB), "got the lock with token 1\ngot the lock with token 2\nwrote the report\n"
+	if said != want {
+		t.Errorf("the workers say %q, want %q", said, want)
+	}
+	if len(rest) == 0 || !strings.Contains(page, "\n"+string(rest)) {
+		t.Errorf("the page does not show the refusal %q", rest)
 	}
 
 	// The statements for other languages fit the table that the program has made.

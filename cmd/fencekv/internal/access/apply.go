@@ -52,7 +52,7 @@ file. With --prune, the command asks first. A script must pass --yes.
 
 With --secrets-dir, each principal that the file creates gets a secret for 90
 days, in the new file NAME.secret. Those with subjects or a mapping get none,
-and neither do disabled ones. The plan lists the secrets, also with --dry-run.
+and neither do disabled ones.
 ` + help.Details + `
 Issuers are optional, and may have maxTtlMs and the text of their ca or keys.
 Those in the file get exactly its mappings. If it has issuers, --prune removes

@@ -22,8 +22,7 @@ func accessCanCommand(a *accessApp) *cobra.Command {
 is 0 for yes and 3 for no. Without KEY, it is about the whole store. Everybody
 may ask about themselves.
 
-NAME may be the name or ID of a person who is signed in. The result then lists
-each role and group that gives them the right.
+NAME may be the name or ID of a person who is signed in.
 
 The result for write includes what else the write needs, such as the lock right
 if the key is fenced.`,

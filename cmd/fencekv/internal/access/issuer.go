@@ -32,9 +32,6 @@ map their subjects to principals. The workload then uses --login-token-file,
 
 For people, register your company's provider with --return-url, and map its
 groups to principals.`,
-		Example: `  fencekv access issuer set ci https://gitlab.example.com --audience fencekv
-  fencekv access issuer map ci project_path:shop/web:ref_type:branch:ref:main \
-    deploy`,
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(issuerSetCommand(a), issuerMapCommand(a), issuerUnmapCommand(a), issuerListCommand(a), issuerRemoveCommand(a))
@@ -50,12 +47,10 @@ func issuerSetCommand(a *accessApp) *cobra.Command {
 		Short: "Register an issuer of tokens, or replace its settings",
 		Long: `Register an issuer of tokens under the name ISSUER, or replace its settings.
 Its mappings stay, and so does --max-ttl unless you give it. Repeat --ca and
---keys, or they go. The command prints what goes and comes. If the URL or the
-audience changes, its logins end.
+--keys, or they go. If the URL or the audience changes, its logins end.
 
 URL must be exactly the claim iss of its tokens. Nodes fetch its keys from
-there by OpenID Connect Discovery, unless you give them with --keys. One node
-tries that at once, and the command warns if it fails.
+there by OpenID Connect Discovery, unless you give them with --keys.
 
 With --return-url, the issuer is only for people. The audience is then the
 client's ID, and --max-ttl the length of a session, which is otherwise an hour.

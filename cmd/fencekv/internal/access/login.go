@@ -26,7 +26,7 @@ secret for curl or Terraform. fencekv's commands and clients don't need that.
 
 The secret expires with the token, which may be in minutes, and after an hour at
 most. Terraform then can't save its state. So give --ttl more time than the run
-can take. The command fails if the issuer's --max-ttl doesn't allow that.`,
+can take, within the issuer's --max-ttl.`,
 		Example:           "  fencekv access login --context prod\n  TF_HTTP_PASSWORD=$(fencekv access login --ttl 2h --login-github fencekv)",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,

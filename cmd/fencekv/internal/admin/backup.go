@@ -156,9 +156,8 @@ func VerifyCommand(a *cli.App) *cobra.Command {
 		Short: "Check that a backup is complete and undamaged",
 		Long: `Check that a backup is complete and undamaged. No node is needed.
 
-Given a directory, it checks every backup there and lists them. Then it
-describes the newest good one, which restore would choose. It fails if none is
-good. If the backups come from several clusters, name one with --cluster.`,
+Given a directory, it checks every backup there and lists them. It fails if none
+is good. If the backups come from several clusters, name one with --cluster.`,
 		Example: `  fencekv verify monday.backup
   fencekv verify /var/backups/fencekv --encryption-key-file offline.key`,
 		Args: cobra.ExactArgs(1),

@@ -63,8 +63,7 @@ The keys it has written are deleted at the end, also after Ctrl-C, unless you
 give --keep. After that the store refuses writes without a token under PREFIX/,
 so give --plain another prefix.
 ` + help.Details + `
-bench uses the Go client, which sends many calls over one connection. With
---http it sends plain HTTP requests instead, as curl does. The Go client retries
+bench uses the Go client, which sends many calls over one connection. It retries
 until --timeout, so an overloaded node shows as slow operations first.
 
 Each of the --clients waits for a response before it starts its next operation.
@@ -73,7 +72,7 @@ take. If one starts late, its time counts from when it should have started. If
 it would start more than a second late, it is not sent, and counts as missed.
 
 If you run bench on the same machine as a node, the two compete for the
-processor. So bench also prints how much processor time it used itself.
+processor.
 
 With access control, the row "throttled" says if a limit of your principal has
 slowed the run. docs/reference/limits.md says how to raise it. bench needs the

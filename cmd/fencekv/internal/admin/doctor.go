@@ -28,14 +28,8 @@ func DoctorCommand(a *cli.App) *cobra.Command {
 		Long: `Check the cluster, and say what to do about each problem. One address is enough
 to find all members, even without a quorum. You need the right "metrics".
 
-The checks are quorum, disk-latency, disk-space, size, clock, lag, certificates,
-credentials, backups, versions, protection, changes, jobs, quotas and troubles.
-A check that could not be made does not pass.
-
-A table shows for each node whether TLS, access control, encryption, backups and
-audit are on. Notes below it name settings that protect nothing, such as an
-empty --encryption-key-file, and consumers that rollouts can't see. Neither
-changes the exit code.
+A check that could not be made does not pass. docs/operate/doctor.md explains
+the checks, and the table of protections that follows them.
 
 Exit codes: 0 all checks pass, 2 a check fails, 8 there are only warnings.`,
 		Example:           "  fencekv doctor",

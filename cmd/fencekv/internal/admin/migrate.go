@@ -28,9 +28,7 @@ func MigrateCommand(a *cli.App) *cobra.Command {
 Convert only one node, and let the others join it. Follow the steps in
 docs/operate/upgrade-older.md.
 
-The old binary applies the old log, on a copy and on loopback only. The
-original stays in the data directory, under format1. If the command is
-interrupted, run it again.`,
+The old binary applies the old log, on a copy and on loopback only.`,
 		Example:           "  fencekv migrate --name n1 --data /var/lib/fencekv --old-binary ./fencekv.old",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,

@@ -35,8 +35,7 @@ If several nodes are left, run recover without --yes on each. Choose the one
 with the highest term, and among equal terms the one with the highest entry.
 Delete the data of the others and start them with --join.
 
-Protected databases refuse the new cluster until it adopts their locks. recover
-prints the commands for PostgreSQL and MySQL.`,
+Protected databases refuse the new cluster until it adopts their locks.`,
 		Example:           "  fencekv recover --name n1 --data /var/lib/fencekv",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,

@@ -44,21 +44,16 @@ empty file is refused, because it would delete everything. Keys that expire
 stay, unless the file names them.
 
 If the store would refuse the changes, apply says why and writes nothing.
-Otherwise it takes the lock of the prefix, or uses the token you give. With
---no-lock it refuses to run without a token.
+Otherwise it takes the lock of the prefix, or uses the token you give.
 
 ` + rollout.Help + `
-
-With --run, apply records the number in the key PREFIX/@job, under the lock and
-even if there are no changes. A lower number changes nothing, and exits with
-121. An equal one applies again. See docs/develop/lock.md.
 
 FILE can also be the output of consul kv export, or of etcdctl get --prefix -w
 json. Its keys must be under PREFIX/ unless you give --from, and Consul's flags
 are left out. --in-parts reads an export of any size.
 
-See docs/configure/files.md for formats and types, and docs/reference/trees.md
-for large changes, copies and excluded keys.`,
+See docs/configure/files.md for formats and types, docs/reference/trees.md for
+large changes, copies and excluded keys, and docs/develop/lock.md for --run.`,
 		Example:           "  fencekv apply prod.target.yaml\n  fencekv apply web.yaml app/web/ --reason 'raise the limits'\n  fencekv apply --from-prefix app/staging/ app/prod/ --exclude db/\n  fencekv apply web.plan\n  etcdctl get --prefix /app/ -w json >app.json && fencekv apply app.json app/",
 		Args:              in.checkArgs,
 		ValidArgsFunction: cli.ByPosition(cli.CompleteFiles, cli.CompleteKeys(a)),
@@ -77,7 +72,7 @@ for large changes, copies and excluded keys.`,
 	f.Run.Define(cmd)
 	cmd.Flags().BoolVar(&f.Dry, "dry-run", false, "only show what would change, and whether the store would accept it")
 	cmd.Flags().StringVar(&f.Reason, "reason", "", "`text` kept in the history")
-	cmd.Flags().DurationVar(&f.Wait, "wait", 2*time.Second, "how long to wait for the lock of the prefix, unless you give a token")
+	cmd.Flags().DurationVar(&f.Wait, "wait", 2*time.Second, "how long to wait for the lock, if the command needs to take one")
 	cli.DefineNoLock(cmd)
 	return cmd
 }

@@ -34,18 +34,16 @@ of one revision. The name of FILE or --format says which. Without FILE they go
 to standard output. Pass --typed, or numbers and booleans become text.
 
 With --prefix several times, export merges the prefixes as exec and render do:
-a key under a later one wins. --show-layers lists the prefix that each value
-comes from, and hides the values that a schema marks as writeOnly.
+a key under a later one wins. --show-layers hides the values that a schema marks
+as writeOnly.
 ` + help.Details + `
 apply reads the same bytes back, and with --typed the same types and names. JSON
 lists are written as lists, binary values as base64, and other content types
 beside their values. A .env or .properties file can hold none of these, and a
 null becomes empty there. A .env file is written for sh, and export warns of
-each value that python-dotenv or Node.js may read differently. All other values
-are text, unless you pass --typed. That gives the types and names that were
-applied, and guesses only for keys without a recorded type. Unlike the document
-that programs get, it marks binary values and content types, and has the
-keys that expire. An export that drops types or names warns of it.`,
+each value that python-dotenv or Node.js may read differently. --typed guesses
+only for keys without a recorded type. Unlike the document that programs get,
+an export has the keys that expire. It warns if it drops types or names.`,
 		Example:           "  fencekv export app/web/ web.yaml --typed\n  fencekv export --prefix app/defaults/ --prefix app/web/ --show-layers",
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a), cli.CompleteFiles),
 		Args: func(cmd *cobra.Command, args []string) error {

@@ -45,7 +45,7 @@ change keys together, or to delete those that are not in the file, use apply.`,
 	f.DefineFull(cmd)
 	cmd.Flags().BoolVar(&f.Dry, "dry-run", false, "only show what would change")
 	cmd.Flags().StringVar(&f.Reason, "reason", "", "`text` kept in the history")
-	cmd.Flags().DurationVar(&f.Wait, "wait", 2*time.Second, "how long to wait for the lock of the prefix, unless you give a token")
+	cmd.Flags().DurationVar(&f.Wait, "wait", 2*time.Second, "how long to wait for the lock, if the command needs to take one")
 	return cmd
 }
 

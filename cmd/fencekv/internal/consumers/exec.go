@@ -58,15 +58,6 @@ the other instances don't try them.
 Exit code: the command's own (128 + N if signal N killed it), else 125 fencekv
 failed, 126 the command cannot run, 127 no such command.
 ` + help.Details + `
---health keeps checking the command, so that a rollout undoes a change that
-breaks it without ending it. It only reports, and restarts nothing. A URL for
---health or --check must respond with 2xx. Anything else is run by sh, with the
-command's variables.
-
---ready-listen serves /readyz for a load balancer or a readiness probe. It fails
-for the time of --drain before a restart, and until the new process has passed
---check or --healthy-after. A failure of --health doesn't make it fail.
-
 With --signal, a change sends that signal to the command and its children
 instead of restarting it, at all instances at once. Its environment stays as it
 was, so the command must read the new values itself.
@@ -88,7 +79,8 @@ The command runs without a shell. It does not see the credential in
 ` + cli.EnvAuthToken + `, except with --keep-credential.
 
 Without --watch, fencekv replaces itself with the command, which keeps its
-process ID. See docs/configure/exec-render.md for signals, turns and --cache.`,
+process ID. See docs/configure/exec-render.md for health checks, draining,
+signals, turns and --cache.`,
 		Example: "  fencekv exec --prefix app/web/ --watch -- ./server",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.ArgsLenAtDash() != 0 || len(args) < 1 {

@@ -81,9 +81,7 @@ With --watch this happens again for every change that has settled. What fails
 then is reported and tried again, as often as the MAX of --wait says. SIGHUP
 makes it read the templates again.
 
---health keeps checking your program, so that a rollout undoes a change that
-breaks it. A URL must respond with 2xx. Anything else is run by sh. It only
-reports, and changes no file.`,
+See docs/configure/exec-render.md for health checks, turns and --cache.`,
 		Example: "  fencekv render --prefix app/web/ nginx.tmpl:nginx.conf --watch",
 		Args:    cobra.MinimumNArgs(1),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {

@@ -35,9 +35,7 @@ func Command(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "demo [postgres]",
 		Short: "Show how the store refuses the write of a late worker",
-		Long: `Play the story of a late worker, in about ten seconds. Worker A takes a lock
-and freezes. Its lease expires, and worker B takes over. Then A wakes up and
-writes.
+		Long: `Play the story of a late worker, in about ten seconds.
 
 If you name no cluster and none runs on this machine, the demo starts a
 temporary one. It uses one key under demo/ and deletes it at the end. The exit

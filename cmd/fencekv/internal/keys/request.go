@@ -52,7 +52,7 @@ be "unknown" for a request that is not on record.`,
 			return cli.Ask(cmd.Context(), a, seal, fateSheet)
 		},
 	}
-	seal.Flags().Uint64Var(&base, "request-base", 0, "`revision` of the store that you knew before you first sent the request")
+	seal.Flags().Uint64Var(&base, "request-base", 0, "`revision` of the store that you knew before you first sent the request ID")
 	cmd.AddCommand(show, seal)
 	return cmd
 }

@@ -39,8 +39,7 @@ func DecisionsCommand(a *cli.App) *cobra.Command {
 the facts that decided. Times are in UTC. A late write shows the holder of its
 token, as long as the grant is on record.
 
-With --from or --follow, the newest comes last. With --follow, new entries
-appear as they happen.`,
+With --from or --follow, the newest comes last.`,
 		Example:           "  fencekv decisions --late --since 10m\n  fencekv decisions --resource jobs/report --follow",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,

@@ -101,7 +101,6 @@ docs/develop/lock.md for signals, daemons and the record of a job.`,
 		Example: `  fencekv lock jobs/report -- ./report.sh
   fencekv lock jobs/report -- fencekv put jobs/report done
   fencekv lock cron/report/ --once-per 1d --wait 2h -- ./report
-  fencekv lock cron/report/ --once-per 1d --at 2026-07-01 -- ./report
   fencekv lock web/ --run 42 --wait 30m -- ./deploy
   fencekv lock reports/daily --postgres -- psql -f report.sql
   fencekv lock shards/ --slots 8 --lease-key owner --value node7 -- ./worker`,

@@ -24,8 +24,6 @@ func Command(a *cli.App) *cobra.Command {
 		Short: "Keep the history of a prefix, and limit its size",
 		Long: `A policy says how long a prefix keeps all its changes, and how many bytes and
 keys it may have. All policies that cover a key apply to it.`,
-		Example: `  fencekv policy set app/prod/ --retention 90d
-  fencekv policy ls`,
 	}
 	cmd.AddCommand(setCommand(a), listCommand(a), removeCommand(a))
 	return cmd

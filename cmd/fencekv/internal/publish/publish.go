@@ -33,7 +33,7 @@ type publishFlags struct {
 func (f *publishFlags) define(cmd *cobra.Command, locks bool) {
 	cmd.Flags().StringVar(&f.bucket, "bucket", "", "`URL` of the object store, file:///DIR or one for "+bucketHelper+"; or "+envBucket)
 	if locks {
-		cmd.Flags().DurationVar(&f.wait, "wait", 2*time.Second, "how long to wait for the lock of the key, unless you give a token")
+		cmd.Flags().DurationVar(&f.wait, "wait", 2*time.Second, "how long to wait for the lock, if the command needs to take one")
 	}
 }
 
@@ -62,7 +62,7 @@ func PublishCommand(a *cli.App) *cobra.Command {
 		Short: "Upload a file to an object store, and point a key at it",
 		Long: `Upload a file to an object store, and point KEY at it. The upload goes to a new
 path and overwrites nothing. KEY is written with the token you give, or else
-under its own lock. With --no-lock, publish refuses to run without a token.
+under its own lock.
 
 A late worker that gives its token replaces nothing. It is refused with
 stale_owner, and its upload stays unused until fencekv gc deletes it.`,

@@ -25,17 +25,10 @@ fencekv rollout abort. It exits with 9 and undoes nothing if this run has
 changed no keys, if earlier failures keep consumers from testing the change, or
 if one gets sick after the change has cured its service. With
 FENCEKV_COMPAT=0.5, it undoes such an untested change.
-See docs/reference/rollouts.md for --stages and --repeat-trial.
 
-A stuck rollout that holds consumers back refuses a new change. With
---take-over, apply aborts that rollout, and rolls out the whole tree of its
-plan. With the same change, it resumes the rollout, and aborts it if a healthy
-consumer then fails. It never takes over a running rollout. Without --wait, it
-waits 20s for the lock.
-
---unattended is for a job that nobody watches, and includes --take-over. If the
-job is killed, the leader finishes or undoes its rollout, so a failed job can
-have a live change. Stages that keep only sick consumers from a cure end early.`
+--take-over never takes over a running rollout. With --unattended, a failed job
+can have a live change. See docs/reference/rollouts.md for these two flags, and
+for --stages and --repeat-trial.`
 
 // Flags are the flags of apply --rollout.
 type Flags struct {

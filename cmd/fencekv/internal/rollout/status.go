@@ -43,9 +43,8 @@ Consumers are exec --watch, render --watch, and programs that report:
   dropped  it has stopped reporting, and may still run
 
 RUNNING is the last revision with which a consumer was healthy, or the one with
-which it fails its health check. If one fails, the suspects are the changes
-between its last health and its first failure, in all prefixes that it follows.
-A rollback is advised only if the failure points to one change.
+which it fails its health check. docs/reference/rollouts.md says which changes
+are suspects, and when a rollback is advised.
 
 The exit code is 9 if a consumer has refused or is lost, or a change is stuck
 and no node continues it. With --watch, it is also 9 if the rollout is undone.`,
