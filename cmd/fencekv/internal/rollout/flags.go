@@ -26,9 +26,10 @@ changed no keys, if earlier failures keep consumers from testing the change, or
 if one gets sick after the change has cured its service. With
 FENCEKV_COMPAT=0.5, it undoes such an untested change.
 
---take-over never takes over a running rollout. With --unattended, a failed job
-can have a live change. See docs/reference/rollouts.md for these two flags, and
-for --stages and --repeat-trial.`
+--take-over never takes over a running rollout. Without --wait, it waits 20s for
+the lock, so that the lock of a killed job expires. With --unattended, a failed
+job can have a live change. See docs/reference/rollouts.md for these two flags,
+and for --stages and --repeat-trial.`
 
 // Flags are the flags of apply --rollout.
 type Flags struct {
