@@ -3,9 +3,11 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -17,20 +19,40 @@ import (
 )
 
 const (
-	footprintKeys  = 200_000
-	footprintBatch = 100 // keys in a transaction
-	footprintSize  = 256 // bytes of a value
-	footprintRest  = 15 * time.Second
-	footprintRate  = 800 // puts a second
-	footprintGets  = 31
+	footprintKeys = 200_000
+	footprintSize = 256 // bytes of a value
+	footprintRest = 15 * time.Second
+	footprintRate = 800 // puts a second
+	footprintGets = 31
 )
 
-// footprintSteps run in this order on one cluster. Each gives a row of the report.
+// footprintFill is a way to write the keys. It decides what a store remembers beside them.
+type footprintFill struct {
+	name    string // for -fills
+	label   string
+	batch   int64 // keys in a call
+	callers int
+	fenced  bool // also the later puts
+}
+
+var footprintFills = []footprintFill{
+	{name: "transactions", label: "transactions", batch: 100, callers: 4},
+	{name: "writes", label: "single fenced writes", batch: 1, callers: usualInFlight, fenced: true},
+}
+
+func footprintFillNames() (names []string) {
+	for _, fill := range footprintFills {
+		names = append(names, fill.name)
+	}
+	return names
+}
+
+// footprintSteps run in this order on one cluster, after it was filled. Each gives a row of the report.
 var footprintSteps = []struct {
 	label   string
 	measure func(*footprintRun, context.Context) (float64, error)
 }{
-	{fmt.Sprintf("resident MB of the largest node, %s after filling", footprintRest), (*footprintRun).fill},
+	{fmt.Sprintf("resident MB of the largest node, %s after filling", footprintRest), (*footprintRun).rest},
 	{fmt.Sprintf("the same with %d puts a second", footprintRate), (*footprintRun).overwrite},
 	{"ms of processor time for `fencekv get` or `etcdctl get`", (*footprintRun).get},
 	{"ms from `kill -9` and restart of all nodes to the next write", (*footprintRun).restart},
@@ -39,6 +61,21 @@ var footprintSteps = []struct {
 // footprint measures what fencekv and etcd take from a machine while they are not busy. Only one
 // cluster runs at a time.
 func footprint(ctx context.Context, o *options) error {
+	t := &table{}
+	fmt.Fprintf(t, "%s\n", machine())
+	for _, fill := range footprintFills {
+		if o.fills != nil && !slices.Contains(o.fills, fill.name) {
+			continue
+		}
+		if err := compareFootprints(ctx, o, fill, t); err != nil {
+			return err
+		}
+	}
+	return t.publish(o.reports, "footprint")
+}
+
+// compareFootprints measures all stores after one way of filling, and adds a table to t.
+func compareFootprints(ctx context.Context, o *options, fill footprintFill, t *table) error {
 	p := &peersRun{options: *o, setting: loopback}
 	starters := p.starters(ctx, nil)
 	names := make([]string, len(starters))
@@ -50,7 +87,7 @@ func footprint(ctx context.Context, o *options) error {
 				if found[s.name()] == nil {
 					found[s.name()] = figures{}
 				}
-				return measureFootprint(ctx, o, s.(plainStore), found[s.name()])
+				return measureFootprint(ctx, o, fill, s.(plainStore), found[s.name()])
 			})
 			if err != nil {
 				return err
@@ -58,9 +95,8 @@ func footprint(ctx context.Context, o *options) error {
 		}
 	}
 
-	t := &table{}
-	fmt.Fprintf(t, "%s\n\n", machine())
-	head := []string{fmt.Sprintf("%d keys of %d bytes", o.keys, footprintSize), names[0]}
+	fmt.Fprintln(t)
+	head := []string{fmt.Sprintf("%d keys of %d bytes, by %s", o.keys, footprintSize, fill.label), names[0]}
 	for _, other := range names[1:] {
 		head = append(head, other, "fencekv ÷ "+other)
 	}
@@ -74,21 +110,24 @@ func footprint(ctx context.Context, o *options) error {
 		}
 		t.row(cells...)
 	}
-	return t.publish(o.reports, "footprint")
+	return nil
 }
 
 // figures has a store's result of each round, by the label of the step.
 type figures map[string][]float64
 
 // measureFootprint adds one round to found.
-func measureFootprint(ctx context.Context, o *options, s plainStore, found figures) error {
+func measureFootprint(ctx context.Context, o *options, fill footprintFill, s plainStore, found figures) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	put, err := s.putter(ctx)
+	put, err := s.putter(ctx, fill.fenced)
 	if err != nil {
 		return err
 	}
 	r := &footprintRun{options: o, store: s, put: put}
+	if err := r.fill(ctx, fill); err != nil {
+		return fmt.Errorf("%s: %s: %w", s.name(), fill.label, err)
+	}
 	for _, step := range footprintSteps {
 		figure, err := step.measure(r, ctx)
 		if err != nil {
@@ -107,20 +146,20 @@ type footprintRun struct {
 	put   putFunc
 }
 
-func (r *footprintRun) fill(ctx context.Context) (megabytes float64, err error) {
-	w := work{clients: 4, duration: time.Hour, count: (r.keys + footprintBatch - 1) / footprintBatch, keys: r.keys}
+func (r *footprintRun) fill(ctx context.Context, how footprintFill) error {
+	w := work{clients: how.callers, duration: time.Hour, count: (r.keys + how.batch - 1) / how.batch, keys: r.keys}
 	var filled atomic.Int64
-	err = checkComplete(w.loop(ctx, func(ctx context.Context, _ int, _ string) error {
+	return checkComplete(w.loop(ctx, func(ctx context.Context, _ int, _ string) error {
 		var keys []string
-		end := filled.Add(footprintBatch)
-		for i := end - footprintBatch; i < min(end, r.keys); i++ {
+		end := filled.Add(how.batch)
+		for i := end - how.batch; i < min(end, r.keys); i++ {
 			keys = append(keys, "bench/"+strconv.FormatInt(i, 10))
 		}
 		return r.put(ctx, keys...)
 	}))
-	if err != nil {
-		return 0, err
-	}
+}
+
+func (r *footprintRun) rest(ctx context.Context) (megabytes float64, err error) {
 	select {
 	case <-ctx.Done():
 		return 0, ctx.Err()
@@ -181,11 +220,12 @@ func checkComplete(r result, err error) error {
 	return err
 }
 
-// plainStore can be used without fences. A fenced write would add a second key to etcd's memory.
+// plainStore can be used without request records, each of which would be a second key in etcd's memory.
 type plainStore interface {
 	store
 	// putter connects to the store. The result works until ctx ends or the store stops.
-	putter(ctx context.Context) (putFunc, error)
+	// If fenced is set, it checks a fence with each single put.
+	putter(ctx context.Context, fenced bool) (putFunc, error)
 	// getCommand returns the command line that prints the value of a key.
 	getCommand(ctx context.Context, key string) *exec.Cmd
 }
@@ -193,15 +233,23 @@ type plainStore interface {
 // putFunc writes random values. For several keys it uses a transaction.
 type putFunc func(ctx context.Context, keys ...string) error
 
-func (s *fencekv) putter(ctx context.Context) (putFunc, error) {
+func (s *fencekv) putter(ctx context.Context, fenced bool) (putFunc, error) {
 	c, err := client.New(s.config)
 	if err != nil {
 		return nil, err
 	}
 	context.AfterFunc(ctx, func() { c.Close() })
+	var fence []client.WriteOption
+	if fenced {
+		lease, err := c.Lock(ctx, "bench/", client.LockOptions{Holder: "bench", TTL: time.Minute})
+		if err != nil {
+			return nil, err
+		}
+		fence = append(fence, lease.Fence())
+	}
 	return func(ctx context.Context, keys ...string) error {
 		if len(keys) == 1 {
-			_, err := c.Put(ctx, keys[0], load.RandomValue(footprintSize))
+			_, err := c.Put(ctx, keys[0], load.RandomValue(footprintSize), fence...)
 			return err
 		}
 		var ops []client.Op
@@ -213,10 +261,17 @@ func (s *fencekv) putter(ctx context.Context) (putFunc, error) {
 	}, nil
 }
 
-func (s *etcd) putter(ctx context.Context) (putFunc, error) {
+func (s *etcd) putter(ctx context.Context, fenced bool) (putFunc, error) {
 	clients, err := s.clientsFor(ctx, route{})
 	if err != nil {
 		return nil, err
+	}
+	var fence []clientv3.Cmp
+	if fenced {
+		if _, err := clients[0].Put(ctx, fenceKey, fenceToken); err != nil {
+			return nil, err
+		}
+		fence = append(fence, clientv3.Compare(clientv3.Value(fenceKey), "=", fenceToken))
 	}
 	return func(ctx context.Context, keys ...string) error {
 		var ops []clientv3.Op
@@ -224,10 +279,13 @@ func (s *etcd) putter(ctx context.Context) (putFunc, error) {
 			ops = append(ops, clientv3.OpPut(key, string(load.RandomValue(footprintSize))))
 		}
 		op := ops[0]
-		if len(ops) > 1 {
-			op = clientv3.OpTxn(nil, ops, nil)
+		if len(ops) > 1 || fenced {
+			op = clientv3.OpTxn(fence, ops, nil)
 		}
-		_, err := clients[0].Do(ctx, op)
+		answer, err := clients[0].Do(ctx, op)
+		if err == nil && fenced && !answer.Txn().Succeeded {
+			return errors.New("refused")
+		}
 		return err
 	}, nil
 }

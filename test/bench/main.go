@@ -54,6 +54,7 @@ type options struct {
 	etcdTime  time.Duration // of etcd in the steady rows; 0 for the same
 	keys      int64         // of the large state
 	written   int64         // keys that the row memory overwrites; 0 for all
+	fills     []string      // of footprint; nil for all
 	watchers  int           // on all replicas together
 	settings  []string      // of peers; nil for all
 	rate      float64       // of the rows with a fixed rate; 0 for half of the highest
@@ -137,6 +138,7 @@ func run(ctx context.Context, args []string) error {
 	f.DurationVar(&o.etcdTime, "steady-etcd", 0, "how long to measure etcd, once for steady and steady-no-id (default: as long as those)")
 	f.Int64Var(&o.keys, "keys", o.keys, "`number` of keys of the large state")
 	f.Int64Var(&o.written, "written", 0, "`number` of those keys that footprint and the row memory overwrite (default: all)")
+	f.Func("fills", "`list` of the ways in which footprint fills a store: transactions, writes", o.setList(&o.fills, footprintFillNames()))
 	f.Func("settings", "`list` of the settings of peers: zones, regions, loopback\n(default: all, and loopback gets half of -duration)",
 		o.setList(&o.settings, settingNames()))
 	f.Float64Var(&o.rate, "rate", 0, "`calls` a second in the rows fixed-write and fixed-read, and in stalls and gaps\n(default: half of the slowest store's highest rate, and 200 in stalls and gaps)")
