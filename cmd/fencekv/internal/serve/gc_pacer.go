@@ -7,10 +7,12 @@ import (
 )
 
 // Go returns free memory slowly, and Linux fills the holes in huge pages again. So a node that has
-// become calm shrinks its heap once. make bench NAME=footprint shows the effect.
+// become calm shrinks its heap once. It may still be at work then, so it can shrink again when it
+// comes to rest. make bench NAME=footprint shows the effect.
 const (
 	calmTime    = 10 * time.Second // below busyRate, before a node counts as calm
-	shrinkEvery = time.Minute      // at most, so that a series of bursts doesn't pay for each
+	restRate    = busyRate / 8     // a node that stays below it for calmTime is at rest
+	shrinkEvery = time.Minute      // at most, for each of the two reasons, so that a series of bursts doesn't pay for each
 	smallHeap   = 32 << 20         // bytes that are not worth shrinking, and get no huge pages
 )
 
@@ -47,6 +49,7 @@ type pacer struct {
 
 	shrunk   bool // and not busy since
 	shrunkAt time.Time
+	restedAt time.Time // of the last shrink at rest
 }
 
 // pace controls heap until ctx ends.
@@ -83,14 +86,22 @@ func (p *pacer) adjust(stats heapStats) {
 		p.heap.setGrowth(percent)
 		p.percent = percent
 	}
-	calm := max(rate, slices.Max(p.recent)) < busyRate
-	worthwhile := stats.resident > smallHeap && time.Since(p.shrunkAt) >= shrinkEvery
+	peak := max(rate, slices.Max(p.recent))
+	calm, atRest := peak < busyRate, peak < restRate
+	hasCalmed := calm && !p.shrunk && time.Since(p.shrunkAt) >= shrinkEvery
+	// The heap would soon grow back to its size at the next collection, so only more is spare.
+	hasSpare := stats.resident > stats.live*int64(100+p.percent)/100+leanGarbage
+	hasRested := atRest && hasSpare && time.Since(p.restedAt) >= shrinkEvery
 	switch {
 	case p.shrunk && !calm:
 		p.heap.expand()
 		p.shrunk = false
-	case !p.shrunk && calm && worthwhile:
+	case stats.resident <= smallHeap:
+	case hasCalmed, hasRested:
 		p.heap.shrink()
 		p.shrunk, p.shrunkAt = true, time.Now()
+		if atRest {
+			p.restedAt = p.shrunkAt
+		}
 	}
 }

@@ -113,6 +113,51 @@ func TestPacerShrinksAfterLoad(t *testing.T) {
 	})
 }
 
+// If this fails, a node that has shrunk during a load keeps the garbage of the rest of that load.
+func TestPacerShrinksAtRest(t *testing.T) {
+	for name, rates := range map[string][]int64{
+		"never busy":        {25 << 20},
+		"busy after a lull": {100 << 20, 25 << 20, 100 << 20},
+		"slower at the end": {100 << 20, 25 << 20},
+	} {
+		simulateHeap(t, largeStore, func(t *testing.T, h *simulatedHeap) {
+			for _, rate := range rates {
+				h.allocate(rate, 15*time.Second)
+			}
+			time.Sleep(15 * time.Second)
+			if s := h.state(); s.resident != s.live || !s.smallPages {
+				t.Errorf("%s: the heap at rest has %d MiB, small pages: %t", name, s.resident>>20, s.smallPages)
+			}
+		})
+	}
+}
+
+// If this fails, a node keeps returning memory that it needs again before its next collection.
+func TestPacerKeepsNeededMemory(t *testing.T) {
+	fleet := largeStore
+	fleet.stacks = 20 << 20
+	for name, c := range map[string]struct {
+		stats heapStats
+		rate  int64 // in a second of work
+		pause time.Duration
+	}{
+		"steady writes":      {largeStore, 20 << 20, 0},
+		"few writes":         {largeStore, 1 << 20, 0},
+		"changes to a fleet": {fleet, 25 << 20, 20 * time.Second},
+	} {
+		simulateHeap(t, c.stats, func(t *testing.T, h *simulatedHeap) {
+			before := h.state().shrinks
+			for range 100 {
+				h.allocate(c.rate, time.Second)
+				time.Sleep(c.pause)
+			}
+			if got := h.state().shrinks - before; got != 0 {
+				t.Errorf("%s: the heap shrank %d times", name, got)
+			}
+		})
+	}
+}
+
 // If this fails, an idle node uses the processor.
 func TestPacerLeavesIdleHeapAlone(t *testing.T) {
 	small := heapStats{live: 4 << 20, resident: 20 << 20}
