@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"runtime"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -19,6 +20,9 @@ const (
 	blockProfileRate     = 10_000 // ns: a wait of this length is sampled every time, shorter ones in proportion
 	mutexProfileFraction = 100    // one of as many contended unlocks
 )
+
+// stopSamplingHeap saves a node that serves no profiles the table of the samples, about 2 MB.
+var stopSamplingHeap = sync.OnceFunc(func() { runtime.MemProfileRate = 0 })
 
 // profilesDuty serves profiles until ctx ends.
 func profilesDuty(ctx context.Context, address string, log hclog.Logger) *sideDuty {

@@ -119,6 +119,8 @@ func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *log
 	var duties []*sideDuty
 	if cfg.pprof != "" {
 		duties = append(duties, profilesDuty(running, cfg.pprof, logger))
+	} else {
+		stopSamplingHeap()
 	}
 	for flag, path := range cfg.paths() {
 		if cli.BeginsWithTilde(*path) {
