@@ -1,5 +1,9 @@
 # For make campaign NAME=….
-.PHONY: simulations rollouts explore histories soak fuzz planted-bugs planted-builds durability memory mysql-memory access-checks attacks expiry live-servers fleet kubelet published watchers growth comparison freeze
+.PHONY: first-try simulations rollouts explore histories soak fuzz planted-bugs planted-builds durability memory mysql-memory access-checks attacks expiry live-servers fleet kubelet published watchers growth comparison freeze
+
+# The table of network faults needs the machine for itself.
+first-try: $(BUILT) ## repeats the packages, or those in ONLY, ten times or ROUNDS, two at once or JOBS, beside two busy loops; prints how often each passes
+	@$(WITH_BINARY) GO='$(GO)' test/tools/first-try $(or $(ROUNDS),10) $(or $(JOBS),2) $(or $(ONLY),$(filter-out %/network $(SEQUENTIAL),$(SYSTEM) $(PACKAGES)))
 
 # Each seed is a process, because a simulation keeps only one core busy, and a panic must not end the others.
 simulations: ## 200 seeds of the simulated cluster, or SEEDS, on all cores, or JOBS; keeps the output of failed seeds in bin/simulations/
