@@ -195,7 +195,6 @@ func (c *checkedLog) store(logs []*raft.Log) (err error) {
 
 func (c *checkedLog) remove(low, high uint64) (err error) {
 	defer containDamage(c.name, &err)
-	defer c.files.freeLater()()
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	if err := c.checkWritable(); err != nil {

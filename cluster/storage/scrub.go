@@ -56,9 +56,9 @@ func (s *sealedSnapshots) removeBefore(index uint64) error {
 		if err := os.Rename(dir, dir+snapshotTmp); err != nil {
 			return err
 		}
-		free := s.hold(dir + snapshotTmp)
+		release := s.hold(dir + snapshotTmp)
 		err := os.RemoveAll(dir + snapshotTmp)
-		free()
+		release()
 		if err != nil {
 			return err
 		}

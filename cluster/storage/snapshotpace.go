@@ -32,27 +32,32 @@ func (s pacedSink) Write(b []byte) (int, error) { return s.paced.Write(b) }
 
 // Close implements io.Closer.
 func (s pacedSink) Close() error {
-	_ = s.file.Close() // first, because Windows renames no directory with an open file
 	for dir := range s.store.finished() {
 		defer s.store.hold(dir)()
 	}
-	return s.SnapshotSink.Close()
+	return s.end(s.SnapshotSink.Close)
 }
 
 // Cancel implements raft.SnapshotSink.
 func (s pacedSink) Cancel() error {
-	_ = s.file.Close()
-	dir := filepath.Dir(s.file.Name())
-	defer s.store.hold(dir)()
-	err := s.SnapshotSink.Cancel()
-	if err != nil { // as on a full disk. Raft then leaves the directory behind, and its file open
+	defer s.store.hold(s.dir())()
+	return s.end(s.SnapshotSink.Cancel)
+}
+
+// end also cleans up after a failure, as on a full disk. Raft would leave the directory behind, and its file open.
+func (s pacedSink) end(end func() error) error {
+	_ = s.file.Close() // first, because Windows renames no directory with an open file
+	err := end()
+	if err != nil { // a finished snapshot has another name
 		_ = os.Truncate(s.file.Name(), 0)
-		_ = os.RemoveAll(dir) // or the next start does
+		_ = os.RemoveAll(s.dir()) // or the next start does
 	}
 	return err
 }
 
+func (s pacedSink) dir() string { return filepath.Dir(s.file.Name()) }
+
 // hold is Pace.Hold for a snapshot that may be removed.
-func (s *sealedSnapshots) hold(dir string) (free func()) {
+func (s *sealedSnapshots) hold(dir string) (release func()) {
 	return s.pace.Hold(filepath.Join(dir, "state.bin"))
 }

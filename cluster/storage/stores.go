@@ -99,7 +99,7 @@ type Stores struct {
 
 	Watch *Watchdog // over all of them; nil for stores in memory
 
-	Pace *bulk.Pace // for large files on the same disk; nil for stores in memory
+	Pace *bulk.Pace // for large files on the same disk; may be nil
 
 	SegmentBytes int64 // disk space of each file of Log, however little it holds
 
@@ -154,6 +154,7 @@ func (s *Stores) Close() error {
 		errs = append(errs, step())
 	}
 	s.close = nil
+	s.Pace.Flush()
 	return errors.Join(errs...)
 }
 
@@ -179,7 +180,7 @@ func Open(cfg Config) (*Stores, error) {
 		}
 	}
 	return confirmDamage(cfg.raftPath(), func() (*Stores, error) {
-		s := &Stores{Pace: new(bulk.Pace), SegmentBytes: int64(cfg.segmentSize)}
+		s := &Stores{Pace: bulk.NewPace(cfg.raftPath("wal")), SegmentBytes: int64(cfg.segmentSize)}
 		if err := s.open(cfg); err != nil {
 			return nil, errors.Join(err, s.Close())
 		}
@@ -208,7 +209,7 @@ func (s *Stores) open(cfg Config) error {
 	}
 	s.close = append(s.close, own.close)
 	stable.file = own.stable
-	files := &walFiles{VFS: fs.New(), steps: &watch.logSteps, own: own, pace: s.Pace, blocks: heldBlocks{hold: s.Pace.Hold}}
+	files := &walFiles{VFS: fs.New(), steps: &watch.logSteps, own: own, pace: s.Pace}
 	wal, err := openWAL(cfg.raftPath("wal"), stable, cfg, files)
 	if err != nil {
 		return fmt.Errorf("open log store: %w", err)

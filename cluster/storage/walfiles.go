@@ -16,10 +16,9 @@ import (
 // walFiles is the file system for the segments of the log.
 type walFiles struct {
 	types.VFS
-	steps  *atomic.Uint64 // see Watchdog.logSteps
-	own    *ownFiles
-	pace   *bulk.Pace
-	blocks heldBlocks
+	steps *atomic.Uint64 // see Watchdog.logSteps
+	own   *ownFiles
+	pace  *bulk.Pace
 
 	// notCreated is why the newest Create has failed. raft-wal only logs that, and then says that its segment is sealed.
 	notCreated atomic.Pointer[error]
@@ -92,8 +91,7 @@ func (w *walFiles) Delete(dir, name string) error {
 	if err := w.own.checkDir(); err != nil {
 		return err
 	}
-	defer w.blocks.release(w.blocks.hold(path))
-	if err := os.Remove(path); !isGone(err) {
+	if err := w.pace.Remove(path); !isGone(err) {
 		return err
 	}
 	return nil

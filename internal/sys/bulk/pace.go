@@ -4,7 +4,9 @@
 package bulk
 
 import (
+	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,17 +18,41 @@ const (
 	lead = 8
 )
 
-// Pace knows how busy the log is. For a nil Pace it is idle.
+// Pace knows how busy the log is. A nil Pace changes nothing, and no Pace changes the work on other disks.
 type Pace struct {
-	mu     sync.Mutex
+	device uint64      // of the log
+	hurry  atomic.Bool // somebody waits for freed
+
+	mu     sync.Mutex    // guards the rest
+	held   []*os.File    // whose blocks are to be freed
+	freed  chan struct{} // closed when they are; nil if there are none
 	total  int64
 	second time.Time // when the current one began
 	// The bytes of the current second, and of the one before.
 	current, previous int64
 }
 
+// NewPace returns the Pace for a log in dir, or nil if its file system can't be paced.
+func NewPace(dir string) *Pace {
+	file, err := os.Open(dir)
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
+	device := deviceOf(dir)
+	if device == 0 || !canPace(file) {
+		return nil
+	}
+	return &Pace{device: device}
+}
+
+func (p *Pace) sharesDisk(path string) bool { return p != nil && deviceOf(path) == p.device }
+
 // NoteLogged must be called for each write of the log.
 func (p *Pace) NoteLogged(bytes int) {
+	if p == nil {
+		return
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.advance()
@@ -35,9 +61,6 @@ func (p *Pace) NoteLogged(bytes int) {
 
 // logged returns all bytes that the log has written, and about those of the last second.
 func (p *Pace) logged() (total, perSecond int64) {
-	if p == nil {
-		return 0, 0
-	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.advance()

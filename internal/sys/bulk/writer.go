@@ -14,7 +14,13 @@ const (
 
 // Writer writes to w, which leads to file, and lets the disk take each piece before the next. Otherwise the kernel
 // would collect them all. The file still needs its own sync.
+//
+// It first waits for the space of deleted files. So they can't pile up, however slowly the disk frees them.
 func (p *Pace) Writer(w io.Writer, file *os.File) io.Writer {
+	if !p.sharesDisk(file.Name()) {
+		return w
+	}
+	p.Flush()
 	return p.newWriter(w, func() error { return writeBack(file) })
 }
 

@@ -25,7 +25,7 @@ func TestPieces(t *testing.T) {
 	for _, size := range []int{4093, largestPiece, len(content)} {
 		var got bytes.Buffer
 		var ends []int
-		w := (*Pace)(nil).newWriter(&got, func() error { ends = append(ends, got.Len()); return nil })
+		w := new(Pace).newWriter(&got, func() error { ends = append(ends, got.Len()); return nil })
 		for part := range slices.Chunk(content, size) {
 			if n, err := w.Write(part); n != len(part) || err != nil {
 				t.Fatalf("wrote %d of %d bytes: %v", n, len(part), err)
@@ -101,21 +101,21 @@ func TestKeepsFailure(t *testing.T) {
 	}
 }
 
-func TestRealFile(t *testing.T) {
-	var pace Pace
-	path, content := filepath.Join(t.TempDir(), "large"), randomBytes(largestPiece+1)
-	file, err := os.Create(path)
-	if err == nil {
-		_, err = pace.Writer(file, file).Write(content)
-		err = errors.Join(err, file.Close())
+// If this fails, a backup on another disk is slowed down for nothing.
+func TestOtherDisk(t *testing.T) {
+	file, err := os.Create(filepath.Join(t.TempDir(), "large"))
+	if err != nil {
+		t.Fatal(err)
 	}
-	if got, _ := os.ReadFile(path); err != nil || !bytes.Equal(got, content) {
-		t.Errorf("%d of %d bytes: %v", len(got), len(content), err)
-	}
-	if err := pace.Remove(path); err != nil {
-		t.Error(err)
-	}
-	if err := pace.Remove(path); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("a second removal: %v", err)
+	defer file.Close()
+	for _, pace := range []*Pace{nil, {device: deviceOf(file.Name()) + 1}} {
+		pace.NoteLogged(1)
+		if pace.Writer(file, file) != file {
+			t.Errorf("%v paces the file", pace)
+		}
+		if err := pace.Remove(file.Name() + ".missing"); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("the removal of a missing file: %v", err)
+		}
+		pace.Flush()
 	}
 }

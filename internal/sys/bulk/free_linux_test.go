@@ -2,12 +2,13 @@ package bulk
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
 	"testing"
-
-	"golang.org/x/sys/unix"
+	"testing/synctest"
+	"time"
 )
 
 // If this fails, the removal of an old snapshot or backup cuts off somebody's copy, or a transfer to a follower.
@@ -35,37 +36,39 @@ func TestHoldSparesWhatIsInUse(t *testing.T) {
 		if err := os.WriteFile(path, content, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		free := new(Pace).Hold(path)
+		pace := &Pace{device: deviceOf(path)}
+		release := pace.Hold(path)
 		read, err := use(path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		free()
+		release()
+		pace.Flush()
 		if got, err := read(); !bytes.Equal(got, content) {
 			t.Errorf("%s: %d of %d bytes are left: %v", name, len(got), len(content), err)
 		}
 	}
 }
 
-// If this fails, all blocks of a large file are freed in one step.
-func TestRemoveShrinks(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "large")
-	if err := os.WriteFile(path, make([]byte, 3*freedAtOnce+1), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	witness, err := os.OpenFile(path, unix.O_PATH, 0) // which is no reader
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer witness.Close()
-	if err := new(Pace).Remove(path); err != nil {
-		t.Fatal(err)
-	}
-	info, err := witness.Stat()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if info.Size() > freedAtOnce {
-		t.Errorf("the last step frees %d bytes", info.Size())
-	}
+// If this fails, a new snapshot needs more space than the manual says, or a stop waits for rests.
+func TestWriterHurriesFreeing(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		old := filepath.Join(dir, "old")
+		file, err := os.Create(filepath.Join(dir, "new"))
+		if err = errors.Join(err, os.WriteFile(old, make([]byte, 5*freedAtOnce), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		defer file.Close()
+		pace, began := &Pace{device: deviceOf(old)}, time.Now()
+		pace.NoteLogged(1)
+		if err := pace.Remove(old); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		pace.Writer(file, file)
+		if took := time.Since(began); pace.freed != nil || took > stepTime {
+			t.Errorf("after %s, the old file is freed: %t", took, pace.freed == nil)
+		}
+	})
 }
