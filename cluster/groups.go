@@ -65,6 +65,7 @@ func (p *proposer) run() {
 			open.remove(ended)
 			continue
 		case first := <-p.queue.waiting:
+			p.yieldIfAlone()
 			g.writes = append(make([]*proposal, 0, min(1+len(p.queue.waiting), raftfix.MaxGroup)), first)
 		case first := <-p.queue.renewals:
 			g.renewals.add(first)
@@ -74,9 +75,6 @@ func (p *proposer) run() {
 			g.writes = renewals.awaitReports(p.queue, &g.renewals)
 		}
 		p.store.Unasked.Store(false)
-		// Go runs a goroutine that was just woken before all others. With one processor, the first write would leave
-		// without those whose handlers are ready.
-		runtime.Gosched()
 		open.newest = time.Now()
 		p.beginGroup(g, raftfix.MaxGroupBytes-open.bytes)
 		if g.renewed != nil {
@@ -92,6 +90,15 @@ func (p *proposer) run() {
 			writers := p.finishGroup(g)
 			p.queue.gatherer.await(p.queue.waiting, writers, time.Since(open.newest))
 		}
+	}
+}
+
+// yieldIfAlone lets the handlers that are ready add their writes to a single one. Go runs a goroutine that was just
+// woken before all others, so with one processor each write would get its own sync. A group that has formed doesn't
+// wait, because an overloaded node has thousands of goroutines ready.
+func (p *proposer) yieldIfAlone() {
+	if len(p.queue.waiting) == 0 {
+		runtime.Gosched()
 	}
 }
 
