@@ -66,3 +66,22 @@ func TestSnapshotsLeaveDiskToLog(t *testing.T) {
 		checkFreedLater(t, filepath.Join(dir, "raft/snapshots/*/state.bin"), func() { writeTestSnapshot(t, s.Snapshots, 6, "small") })
 	})
 }
+
+// If this fails, erased values count as gone while the node still holds their blocks.
+func TestScrubWaitsForBlocks(t *testing.T) {
+	onPacedStores(t, func(t *testing.T, s *Stores, dir string) {
+		paths, _ := filepath.Glob(filepath.Join(dir, "raft/wal/*.wal"))
+		witness, err := os.OpenFile(paths[0], unix.O_PATH, 0)
+		must(t, err)
+		defer witness.Close()
+		writeTestSnapshot(t, s.Snapshots, 10, "state")
+		must(t, s.Log.DeleteRange(1, 10))
+		clean, err := s.Scrub(10)
+		must(t, err)
+		info, err := witness.Stat()
+		must(t, err)
+		if !clean || info.Size() > 2<<20 {
+			t.Errorf("clean: %t, and the segment has %d bytes", clean, info.Size())
+		}
+	})
+}

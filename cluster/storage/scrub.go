@@ -42,6 +42,7 @@ func scrub(snapshots *sealedSnapshots, logDir string, index uint64) (clean bool,
 			return false, nil
 		}
 	}
+	snapshots.pace.Flush()
 	err = durable.SyncDir(logDir) // see walFiles.Delete
 	return err == nil, err
 }
