@@ -3,6 +3,8 @@ package machine
 import (
 	"errors"
 	"io"
+	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -51,4 +53,32 @@ func TestBadSnapshotReplacesNothing(t *testing.T) {
 		t.Errorf("the last good snapshot reads as %v, %v", s, err)
 	}
 	_, _ = io.Copy(io.Discard, content)
+}
+
+// fullSink is a disk that is full after the first write.
+type fullSink struct {
+	raft.SnapshotSink
+	writes   int
+	canceled bool
+}
+
+func (s *fullSink) Write(b []byte) (int, error) {
+	if s.writes++; s.writes > 1 {
+		return 0, syscall.ENOSPC
+	}
+	return len(b), nil
+}
+
+func (s *fullSink) Cancel() error {
+	s.canceled = true
+	return syscall.ENOSPC
+}
+
+// If this fails, an operator takes a full disk for damage, and replaces a healthy node.
+func TestFullDiskIsNoDamage(t *testing.T) {
+	var sink fullSink
+	err := frozen{state: fsm.New()}.Persist(&sink)
+	if !errors.Is(err, syscall.ENOSPC) || strings.Contains(err.Error(), "damaged") || !sink.canceled {
+		t.Errorf("canceled: %t, with %v", sink.canceled, err)
+	}
 }

@@ -3,6 +3,7 @@
 package machine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -253,7 +254,7 @@ func (f frozen) Persist(sink raftfix.SnapshotSink) error {
 	}()
 	info, err := snapshot.Write(io.MultiWriter(sink, write), f.state)
 	_ = write.Close()
-	if err = errors.Join(<-verified, err); err != nil {
+	if err = cmp.Or(err, <-verified); err != nil { // what the disk has cut short is not damaged
 		return errors.Join(fmt.Errorf("write snapshot: %w", err), sink.Cancel())
 	}
 	if err := sink.Close(); err != nil {
