@@ -62,6 +62,9 @@ func FindWallClock(path string) (WallClock, error) {
 // Set makes the wall clock of a node wrong by whole seconds, until the next Set or the end of its
 // process. It fails if the process has ended.
 func (c WallClock) Set(pid int, ahead time.Duration) error {
+	for isLoading(pid) {
+		time.Sleep(time.Millisecond)
+	}
 	memory, err := os.OpenFile(fmt.Sprintf("/proc/%d/mem", pid), os.O_WRONLY, 0)
 	if err != nil {
 		return err
@@ -69,4 +72,12 @@ func (c WallClock) Set(pid int, ahead time.Duration) error {
 	defer memory.Close()
 	_, err = memory.WriteAt(binary.LittleEndian.AppendUint32(nil, uint32(wallOffset+ahead/time.Second)), c.address)
 	return err
+}
+
+// isLoading reports whether the kernel is still mapping the program of a process. Starting one returns before that.
+// The arguments come after the code, and a process that has ended has no program.
+func isLoading(pid int) bool {
+	arguments, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	_, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
+	return err == nil && len(arguments) == 0
 }
