@@ -25,12 +25,19 @@ func onPacedStores(t *testing.T, test func(t *testing.T, s *Stores, dir string))
 	})
 }
 
+// openWitness opens the first file that matches. It shows the size after a deletion, but is no reader.
+func openWitness(t *testing.T, pattern string) *os.File {
+	t.Helper()
+	paths, _ := filepath.Glob(pattern)
+	witness, err := os.OpenFile(paths[0], unix.O_PATH, 0)
+	must(t, err)
+	return witness
+}
+
 // checkFreedLater checks that remove doesn't wait for the blocks of a file, and that they are freed in steps.
 func checkFreedLater(t *testing.T, pattern string, remove func()) {
 	t.Helper()
-	paths, _ := filepath.Glob(pattern)
-	witness, err := os.OpenFile(paths[0], unix.O_PATH, 0) // which is no reader
-	must(t, err)
+	witness := openWitness(t, pattern)
 	defer witness.Close()
 	began := time.Now()
 	remove()
@@ -42,7 +49,7 @@ func checkFreedLater(t *testing.T, pattern string, remove func()) {
 		info, err := witness.Stat()
 		must(t, err)
 		if info.Size() != want {
-			t.Fatalf("%s has %d bytes, want %d", paths[0], info.Size(), want)
+			t.Fatalf("%s has %d bytes, want %d", witness.Name(), info.Size(), want)
 		}
 		time.Sleep(time.Second)
 	}
@@ -70,9 +77,7 @@ func TestSnapshotsLeaveDiskToLog(t *testing.T) {
 // If this fails, erased values count as gone while the node still holds their blocks.
 func TestScrubWaitsForBlocks(t *testing.T) {
 	onPacedStores(t, func(t *testing.T, s *Stores, dir string) {
-		paths, _ := filepath.Glob(filepath.Join(dir, "raft/wal/*.wal"))
-		witness, err := os.OpenFile(paths[0], unix.O_PATH, 0)
-		must(t, err)
+		witness := openWitness(t, filepath.Join(dir, "raft/wal/*.wal"))
 		defer witness.Close()
 		writeTestSnapshot(t, s.Snapshots, 10, "state")
 		must(t, s.Log.DeleteRange(1, 10))

@@ -63,7 +63,8 @@ type fullSink struct {
 }
 
 func (s *fullSink) Write(b []byte) (int, error) {
-	if s.writes++; s.writes > 1 {
+	s.writes++
+	if s.writes > 1 {
 		return 0, syscall.ENOSPC
 	}
 	return len(b), nil
