@@ -32,7 +32,9 @@ func TestFrozenData(t *testing.T) {
 		try("log", frozen.LogDirectory, checkDirectory)
 		try("snapshot", frozen.SnapshotDirectory, checkDirectory)
 		try("finalized", frozen.LogDirectory, checkFinalized)
-		try("ten years later", frozen.LogDirectory, checkLater)
+		if !testing.Short() || r == Last() { // only those are new
+			try("ten years later", frozen.LogDirectory, checkLater)
+		}
 		try("backup", frozen.BackupFile, checkBackup)
 	}
 }

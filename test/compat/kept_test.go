@@ -4,9 +4,11 @@ package compat
 
 import (
 	"context"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -61,11 +63,31 @@ var keptKinds = []keptKind{
 
 func (k keptKind) archive(r Release) string { return r.file("kept-" + k.name + ".tar.zst") }
 
+// guardKinds install a release's protect.sql in a real database, which takes long.
+var guardKinds = []string{"pgguard", "pgrules", "mysqlguard", "pgpooled"}
+
+// toUse returns the releases whose files this run uses. With -short, only the newest of those that
+// have the same SQL for a guard.
+func (k keptKind) toUse(t *testing.T) []Release {
+	releases := releasesSince(k.since)
+	if !testing.Short() || !slices.Contains(guardKinds, k.name) {
+		return releases
+	}
+	newest := map[string]Release{}
+	for _, r := range releases {
+		d := newDesk(t, thisBuild())
+		frozen.Unpack(t, k.archive(r), d.dir)
+		newest[d.read("protect.sql")] = r
+	}
+	distinct := slices.Collect(maps.Values(newest))
+	return slices.DeleteFunc(releases, func(r Release) bool { return !slices.Contains(distinct, r) })
+}
+
 // TestKeptFiles uses the files that each release has written for its users. If this fails, an upgrade
 // makes a reviewed plan useless, keeps a service from starting during an outage, or stops a database.
 func TestKeptFiles(t *testing.T) {
 	for _, k := range keptKinds {
-		for _, r := range releasesSince(k.since) {
+		for _, r := range k.toUse(t) {
 			t.Run(r.Version+"/"+k.name, func(t *testing.T) {
 				t.Parallel()
 				d := newDesk(t, thisBuild())
