@@ -16,7 +16,7 @@ func TestGuideChecksGo(t *testing.T) {
 	frame, err := os.ReadFile("testdata/guides/service.go.txt")
 	check(t, err)
 	source, binary := filepath.Join(t.TempDir(), "main.go"), filepath.Join(t.TempDir(), "service")
-	program := strings.Replace(string(frame), "<example>", guideExample(t, "client.md", "db.PingContext"), 1)
+	program := strings.Replace(string(frame), "<example>", guideExample(t, "go"), 1)
 	check(t, os.WriteFile(source, []byte(program), 0o600))
 	if output, err := exec.Command("go", "build", "-o", binary, source).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, output)

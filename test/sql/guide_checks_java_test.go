@@ -30,7 +30,7 @@ final class Guide {
 func TestGuideChecksJava(t *testing.T) {
 	needGuideChecks(t)
 	guide := filepath.Join(t.TempDir(), "Guide.java")
-	check(t, os.WriteFile(guide, fmt.Appendf(nil, javaGuideCheck, guideExample(t, "java.md", "withHealth")), 0o644))
+	check(t, os.WriteFile(guide, fmt.Appendf(nil, javaGuideCheck, guideExample(t, "java")), 0o644))
 	classes := jvm.Client(t, "postgresql", "HikariCP", "slf4j-api", "slf4j-nop").Compile(t, guide, "testdata/guide-checks-java")
 	compareWithUnchecked(t, map[string]guideService{"HikariCP": {
 		command:      func() *exec.Cmd { return classes.Command("Service") },
@@ -48,8 +48,8 @@ func TestGuideChecksBoot(t *testing.T) {
 	built, err := bootBuild()
 	check(t, err)
 	dir := t.TempDir()
-	check(t, os.WriteFile(dir+"/Checks.java", []byte(bootChecksImports+guideExample(t, "spring-boot.md", "HealthCheck")), 0o644))
-	check(t, os.WriteFile(dir+"/application.yaml", []byte(guideExample(t, "spring-boot.md", "health-bean:")), 0o644))
+	check(t, os.WriteFile(dir+"/Checks.java", []byte(bootChecksImports+guideExample(t, "boot bean")), 0o644))
+	check(t, os.WriteFile(dir+"/application.yaml", []byte(guideExample(t, "boot settings")), 0o644))
 	for _, jar := range boot.Jars {
 		if version, found := strings.CutPrefix(filepath.Base(jar), "spring-boot-autoconfigure-"); found {
 			boot.Met(t, version)

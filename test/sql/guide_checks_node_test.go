@@ -27,7 +27,7 @@ func TestGuideChecksJavaScript(t *testing.T) {
 	check(t, json.Unmarshal(text, &manifest))
 	driver.Met(t, manifest.Version)
 
-	example := strings.Replace(guideExample(t, "javascript.md", "health: "), ":8080", `:" + process.env.PORT + "`, 1)
+	example := strings.Replace(guideExample(t, "javascript"), ":8080", `:" + process.env.PORT + "`, 1)
 	guide := filepath.Join(t.TempDir(), "guide.mjs")
 	check(t, os.WriteFile(guide, []byte("export async function start(kv) {\n"+example+"}\n"), 0o644))
 	compareWithUnchecked(t, map[string]guideService{"node-postgres": {command: func() *exec.Cmd {

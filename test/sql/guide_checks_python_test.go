@@ -36,7 +36,7 @@ func TestGuideChecksPython(t *testing.T) {
 		}
 		env := []string{"LIBRARY=" + library, "CHECK=" + row[1], "HOOK=" + row[2]}
 		if library == "Django" {
-			env = append(env, "HOOK_CODE="+guideExample(t, "python.md", "def forget_pools"))
+			env = append(env, "HOOK_CODE="+guideExample(t, "fork hook"))
 		}
 		return env
 	}
@@ -67,7 +67,7 @@ func TestGuideChecksPython(t *testing.T) {
 			})
 		}
 	})
-	example := "EXAMPLE=" + guideExample(t, "python.md", "FastAPI(")
+	example := "EXAMPLE=" + guideExample(t, "fastapi")
 	if !strings.Contains(example, ", health=health") {
 		t.Fatal("async_service.py can't take the check out of the guide's example")
 	}

@@ -53,10 +53,29 @@ func needGuideChecks(t *testing.T) {
 	}
 }
 
-// guideExample returns the one example with some text in a page of docs/develop.
-func guideExample(t *testing.T, name, text string) string {
+// guideExamples finds each example by its page in docs/develop, and by a text that no other one there has.
+var guideExamples = map[string]struct{ page, text string }{
+	"go":            {"client.md", "db.PingContext"},
+	"java":          {"java.md", "withHealth"},
+	"boot bean":     {"spring-boot.md", "HealthCheck"},
+	"boot settings": {"spring-boot.md", "health-bean:"},
+	"javascript":    {"javascript.md", "health: (signal)"},
+	"fork hook":     {"python.md", "def forget_pools"},
+	"fastapi":       {"python.md", "FastAPI("},
+}
+
+// If this fails, a change to a guide has broken a test that only the matrix runs.
+func TestGuideExamples(t *testing.T) {
+	for name := range guideExamples {
+		t.Run(name, func(t *testing.T) { guideExample(t, name) })
+	}
+}
+
+// guideExample returns one of guideExamples.
+func guideExample(t *testing.T, name string) string {
 	t.Helper()
-	guide, err := os.ReadFile("../../docs/develop/" + name)
+	place := guideExamples[name]
+	guide, err := os.ReadFile("../../docs/develop/" + place.page)
 	check(t, err)
 	var examples []string
 	prose := string(guide)
@@ -67,9 +86,9 @@ func guideExample(t *testing.T, name, text string) string {
 	for _, indented := range regexp.MustCompile(`\n(\n+    .*)+`).FindAllString(prose, -1) {
 		examples = append(examples, strings.TrimSpace(strings.ReplaceAll(indented, "\n    ", "\n"))+"\n")
 	}
-	examples = slices.DeleteFunc(examples, func(example string) bool { return !strings.Contains(example, text) })
+	examples = slices.DeleteFunc(examples, func(example string) bool { return !strings.Contains(example, place.text) })
 	if len(examples) != 1 {
-		t.Fatalf("%s has %d examples with %q, want one", name, len(examples), text)
+		t.Fatalf("%s has %d examples with %q, want one", place.page, len(examples), place.text)
 	}
 	return examples[0]
 }
