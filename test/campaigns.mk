@@ -1,9 +1,13 @@
 # For make campaign NAME=….
 .PHONY: first-try simulations rollouts explore histories soak fuzz planted-bugs planted-builds durability memory mysql-memory access-checks attacks expiry live-servers fleet kubelet published watchers growth comparison freeze
 
-# The table of network faults needs the machine for itself.
+# The packages of the suites compat, sql, ui and modules also have real processes.
+REPEATED = $(filter-out %/network $(SEQUENTIAL),$(SYSTEM) $(PACKAGES)) ./test/compat ./test/compat/behavior ./test/sql ./test/ui \
+	./client/buckets ./client/buckets/cmd/fencekv-bucket ./client/koanf/example ./client/koanf/test
+
+# The table of network faults needs the machine for itself: JOBS=1 ONLY=./test/clients/contract/network.
 first-try: $(BUILT) ## repeats the packages, or those in ONLY, ten times or ROUNDS, two at once or JOBS, beside two busy loops; prints how often each passes
-	@$(WITH_BINARY) GO='$(GO)' test/tools/first-try $(or $(ROUNDS),10) $(or $(JOBS),2) $(or $(ONLY),$(filter-out %/network $(SEQUENTIAL),$(SYSTEM) $(PACKAGES)))
+	@$(WITH_BINARY) GO='$(GO)' test/tools/first-try $(or $(ROUNDS),10) $(or $(JOBS),2) $(or $(ONLY),$(REPEATED))
 
 # Each seed is a process, because a simulation keeps only one core busy, and a panic must not end the others.
 simulations: ## 200 seeds of the simulated cluster, or SEEDS, on all cores, or JOBS; keeps the output of failed seeds in bin/simulations/
