@@ -78,8 +78,8 @@ func TestStrangersLeavePlaces(t *testing.T) {
 				method, path, _ := strings.Cut(request, " ")
 				for range 3 {
 					network.hold(t, "192.0.2.9:1", method, path, "")
+					synctest.Wait() // all at once would fill the node for a moment, and some would get no place
 				}
-				synctest.Wait()
 				equal(t, "requests while one address holds what it can", "101", g.inFlight())
 				g.as("ops", "GET", "/v1/kv", "").is(200, "")
 				network.hold(t, "192.0.2.10:1", "GET", "/healthz", "")

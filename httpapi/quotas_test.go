@@ -30,7 +30,8 @@ func TestFailedCredentials(t *testing.T) {
 			var all sync.WaitGroup
 			statuses = map[int]int{}
 			for i := range requests {
-				if i%100 == 0 {
+				// Each has a place until it is refused. So a group must fit beside the 100 that an address may keep.
+				if i%50 == 0 {
 					synctest.Wait() // the earlier ones wait for their answers, and must take no place meanwhile
 				}
 				all.Go(func() {
