@@ -12,7 +12,7 @@ import (
 // holds the lock. Reasons that do not apply are zero. Every refusal, such as a StaleOwnerError,
 // contains a Problem.
 //
-// Use Code and not Detail to decide what to do, because codes never change. If Applied is set, an
+// Use Code and not Detail to decide what to do, because Detail may change. If Applied is set, an
 // earlier try of the call took effect, even though Outcome is not_applied.
 type Problem = wire.Problem
 

@@ -11,9 +11,6 @@ import (
 	"github.com/goreleaser/nfpm/v2/files"
 )
 
-// installPage is the page that the systemd units and the installation messages of 0.2.0 to 0.4.0 name.
-const installPage = "To set up a node, read [docs/setup/install.md](docs/setup/install.md). [docs/README.md](docs/README.md) lists all pages.\n"
-
 // link matches a link of a page to a file or folder of the repository.
 var link = regexp.MustCompile(`\]\(([^:#()\s]+)[#)]`)
 

@@ -149,7 +149,7 @@ func (r release) build(p platform, files map[string][]byte) error {
 	if err != nil {
 		return err
 	}
-	generated := map[string][]byte{"LICENSE": r.licence, noticesFile: notices(deps), "install.md": []byte(installPage)}
+	generated := map[string][]byte{"LICENSE": r.licence, noticesFile: notices(deps)}
 	if err := writeFiles(stage, generated); err != nil {
 		return err
 	}

@@ -27,7 +27,6 @@ func (r release) contents(p platform, stage string) files.Contents {
 		file(filepath.Join(stage, "fencekv"), "/usr/bin/fencekv", 0o755),
 		file(filepath.Join(stage, "LICENSE"), docDir+"LICENSE", 0o644),
 		file(filepath.Join(stage, noticesFile), docDir+noticesFile, 0o644),
-		file(filepath.Join(stage, "install.md"), docDir+"install.md", 0o644),
 		file(descriptionFile, shareDir+"openapi.yaml", 0o644),
 		file("deploy/prometheus/prometheus.yaml", shareDir+"prometheus.yaml", 0o644),
 		file("deploy/prometheus/alerts.yaml", shareDir+"alerts.yaml", 0o644),

@@ -1,6 +1,6 @@
 package wire
 
-// Code names a decision or an error. Codes don't change, so programs can depend on them. Use
+// Code names a decision or an error. Programs should depend on it, and not on a message. Use
 // Lookup to find out what a code means. They are declared in codes.yaml.
 type Code string
 

@@ -164,11 +164,11 @@ func TestRelease(t *testing.T) {
 	})
 }
 
-// checkManual follows the links to pages and pictures in dir. It begins where the alerts and the
-// systemd units of all releases send an operator.
+// checkManual follows the links to pages and pictures in dir. It begins at the index, and where the
+// alerts and the systemd unit send an operator.
 func checkManual(t *testing.T, dir string) {
 	t.Helper()
-	queue := []string{"install.md", "docs/setup/install.md"}
+	queue := []string{"docs/README.md", "docs/setup/install.md"}
 	alerts := machine.Run(t, "cat", machine.Path(t, "deploy/prometheus/alerts.yaml"))
 	queue = append(queue, regexp.MustCompile(`docs/alerts/\w+\.md`).FindAllString(alerts, -1)...)
 	link := regexp.MustCompile(`\]\(([^:#)]+\.(?:md|png|svg))[#)]`)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"go/ast"
 	"go/types"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -72,6 +73,42 @@ func TestLinks(t *testing.T) {
 				t.Errorf("%s links to %s, which has no heading #%s", page, link.file, link.anchor)
 			}
 		}
+	}
+}
+
+// If this fails, the manual grows outside of its folders.
+func TestPagesAreInFolders(t *testing.T) {
+	for page := range pages(t) {
+		if path.Dir(page) == "docs" && page != "docs/README.md" {
+			t.Errorf("move %s into a folder of docs/, and list it in docs/README.md", page)
+		}
+	}
+}
+
+// If this fails, a message, a comment or a file for operators names a page that has moved or is gone.
+func TestAddressesInAllFiles(t *testing.T) {
+	all, source := pages(t), os.DirFS("../..")
+	address := regexp.MustCompile(`docs/[\w./-]+\.md(#[\w-]+)?`)
+	skipped := []string{".git", "bin", "dist", "data", "test/compat/testdata"} // frozen files keep their addresses
+	err := fs.WalkDir(source, ".", func(name string, entry fs.DirEntry, err error) error {
+		skip := slices.Contains(skipped, name)
+		if err == nil && skip && entry.IsDir() {
+			return fs.SkipDir
+		}
+		if err != nil || skip || !entry.Type().IsRegular() {
+			return err
+		}
+		text, err := fs.ReadFile(source, name)
+		for _, written := range address.FindAll(text, -1) {
+			page, anchor, _ := strings.Cut(string(written), "#")
+			if all[page] == "" || anchor != "" && !slices.Contains(anchors(all[page]), anchor) {
+				t.Errorf("%s names %s, which has moved or does not exist", name, written)
+			}
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 
