@@ -3,14 +3,12 @@ package client
 import (
 	"context"
 	"errors"
-	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/compat"
 )
 
 // AtVersion makes a Get return the value with that Entry.Version. It returns a [CompactedError] if the
@@ -29,29 +27,9 @@ func AfterRevision(revision uint64) ReadOption { return withNumber("after", revi
 func BeforeRevision(revision uint64) ReadOption { return withNumber("before", revision) }
 
 // IncludeLeased says whether Changes and Diff include the keys that expire, see [TreeKey.Leased]. By default
-// they don't, unless the program or the node runs with FENCEKV_COMPAT=0.3. With nodes before 0.5.0, true is
-// refused and false has no effect.
+// they don't.
 func IncludeLeased(include bool) ReadOption {
-	return func(q url.Values) { q.Set(leasedParameter, strconv.FormatBool(include)) }
-}
-
-const leasedParameter = "leased"
-
-// readPast calls read with a query for the past of a tree. If a node is too old for IncludeLeased, it accepts
-// that node's default, unless the caller has asked for the keys that expire.
-func readPast[T any](prefix string, options []ReadOption, read func(url.Values) (*T, error)) (*T, error) {
-	q := readQuery(options)
-	q.Set("prefix", prefix)
-	required := q.Get(leasedParameter) == "true"
-	if !q.Has(leasedParameter) && compat.LeasedHistory.On() {
-		IncludeLeased(true)(q)
-	}
-	result, err := read(maps.Clone(q))
-	if refusal, ok := errors.AsType[*Problem](err); ok && refusal.Field == leasedParameter && !required {
-		q.Del(leasedParameter)
-		return read(q)
-	}
-	return result, err
+	return func(q url.Values) { q.Set("leased", strconv.FormatBool(include)) }
 }
 
 func withNumber(name string, n uint64) ReadOption {
@@ -65,7 +43,9 @@ type Changes = wire.Changes
 // Changes returns who changed the keys that begin with prefix, when and why. It accepts Since,
 // AfterRevision, BeforeRevision, IncludeLeased, Limit and Stale.
 func (c *Client) Changes(ctx context.Context, prefix string, options ...ReadOption) (*Changes, error) {
-	return readPast(prefix, options, func(q url.Values) (*Changes, error) { return get[Changes](ctx, c, wire.RouteHistory, q) })
+	q := readQuery(options)
+	q.Set("prefix", prefix)
+	return get[Changes](ctx, c, wire.RouteHistory, q)
 }
 
 // TreeAt is Tree for an earlier revision. It returns a [CompactedError] unless the store still has
@@ -85,7 +65,9 @@ func (c *Client) Diff(ctx context.Context, prefix string, from, to uint64, optio
 	if to != 0 {
 		options = append(options, withNumber("to", to))
 	}
-	return readPast(prefix, options, func(q url.Values) (*Diff, error) { return c.readDiff(ctx, q) })
+	q := readQuery(options)
+	q.Set("prefix", prefix)
+	return c.readDiff(ctx, q)
 }
 
 // readDiff reads all pages of a diff. It changes q.

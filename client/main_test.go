@@ -47,7 +47,7 @@ func runWithNode(m *testing.M) (code int, err error) {
 	}
 	// The examples must never get the cluster or the credentials of whoever runs them.
 	for _, variable := range os.Environ() {
-		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "FENCEKV_") && name != "FENCEKV_COMPAT" {
+		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "FENCEKV_") {
 			os.Unsetenv(name)
 		}
 	}

@@ -7,27 +7,21 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/compat"
 )
 
-// If this fails, a program of 0.3 can't see which servers came and went.
+// If this fails, a program can't see which servers came and went.
 func TestHistoryWithLeasedKeys(t *testing.T) {
 	for level, s := range map[int]*site{2: newSite(t), 3: newSiteAtLevel3(t)} {
 		first := s.commit("a=1")
 		s.mustPutTTL("app/server", "up")
 		for _, c := range []struct {
-			release, query string
-			listed         bool
+			query  string
+			listed bool
 		}{
-			{"", "", false},
-			{"", "&leased", true},
-			{"0.2", "", true},
-			{"0.3", "", true},
-			{"0.3", "&leased=false", false},
-			{"0.4", "", false},
-			{"0.5", "", false},
+			{"", false},
+			{"&leased", true},
+			{"&leased=false", false},
 		} {
-			t.Setenv(compat.Variable, c.release)
 			want := []string{": add a"}
 			if c.listed {
 				want = []string{": add server", ": add a"}

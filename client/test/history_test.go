@@ -2,14 +2,11 @@ package client_test
 
 import (
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"testing"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/compat"
 )
 
 // If this fails, a program can't review a change and undo exactly what it has reviewed.
@@ -50,34 +47,5 @@ func TestReviewedRollback(t *testing.T) {
 	}
 	if _, err := c.Txn(ctx, "app/", nil, reviewed); client.CodeOf(err) != wire.CodeRevisionMismatch {
 		t.Errorf("a transaction on the changed tree: %v", err)
-	}
-}
-
-// If this fails, plans and rollbacks fail during an upgrade, or a history silently lacks what was asked for.
-func TestIncludeLeasedOnOlderNode(t *testing.T) {
-	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set(wire.HeaderNode, "n1")
-		if r.URL.Query().Has("leased") {
-			w.Header().Set("Content-Type", "application/problem+json")
-			w.WriteHeader(http.StatusBadRequest)
-			fmt.Fprint(w, `{"status":400,"code":"invalid_request","field":"leased"}`)
-			return
-		}
-		fmt.Fprint(w, `{}`)
-	}))
-	defer old.Close()
-	c, err := connect(t, client.Config{Endpoints: []string{old.URL}, OnlyEndpoints: true, Transport: http.DefaultTransport})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv(compat.Variable, "0.3")
-	for name, options := range map[string][]client.ReadOption{
-		"switch": nil, "without": {client.IncludeLeased(false)}, "with": {client.IncludeLeased(true)},
-	} {
-		_, changesErr := c.Changes(t.Context(), "app/", options...)
-		_, diffErr := c.Diff(t.Context(), "app/", 1, 0, options...)
-		if refused := name == "with"; changesErr != nil != refused || diffErr != nil != refused {
-			t.Errorf("%s: Changes: %v, Diff: %v", name, changesErr, diffErr)
-		}
 	}
 }

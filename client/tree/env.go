@@ -8,7 +8,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -41,23 +40,18 @@ func writeEnv(t Tree) ([]byte, error) {
 	})
 }
 
-var (
-	// envShellEscaper escapes what sh would read differently in double quotes. A carriage return needs an
-	// escape, because Parse takes it for the end of a line.
-	envShellEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`", "\r", `\r`)
-	envLineEscaper  = strings.NewReplacer("\n", `\n`, "\t", `\t`)
-)
+// envShellEscaper escapes what sh would read differently in double quotes. A carriage return needs an
+// escape, because Parse takes it for the end of a line.
+var envShellEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`", "\r", `\r`)
 
 // envQuote returns s in a form that Parse and sh read as s. Where it can, it avoids escapes, because
-// python-dotenv and Node.js agree with sh on none. Under the switch, sh doesn't read newlines back.
+// python-dotenv and Node.js agree with sh on none.
 func envQuote(s string) (string, error) {
 	switch {
 	case envUnquoted.MatchString(s):
 		return s, nil
 	case strings.ContainsRune(s, 0):
 		return "", errors.New("has a NUL byte, which no variable can have")
-	case compat.EnvQuotes.On():
-		return `"` + envLineEscaper.Replace(envShellEscaper.Replace(s)) + `"`, nil
 	case !strings.ContainsAny(s, "'\r"):
 		return "'" + s + "'", nil
 	}

@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -20,12 +19,7 @@ import (
 // with line feeds, and a newline at its end is not part of the value. Binary files stay as they are.
 // Load skips files and directories that are hidden or that editors leave as backups, such as limits~
 // and limits.bak.
-//
-// With FENCEKV_COMPAT=0.2, a text keeps its encoding and its other line ends, and limits.BAK is a key.
 func Load(path string) (Tree, error) { return Reader{}.Load(path) }
-
-// LoadExact is like Load, but a value in a directory is its whole file, byte for byte.
-func LoadExact(path string) (Tree, error) { return Reader{Files: ExactValues}.Load(path) }
 
 // Limits for a directory. The files that are parsed count as one file.
 const (
@@ -71,11 +65,7 @@ func (r Reader) readDir(dir string) (Tree, Kinds, error) {
 }
 
 func (r Reader) valueOf(data []byte) []byte {
-	switch {
-	case r.Files == ExactValues:
-	case compat.DirectoryBytes.On():
-		data = compat.FileValue(data)
-	default:
+	if r.Files != ExactValues {
 		if text, isText := textfile.DecodeValue(data); isText {
 			data = bytes.TrimSuffix(text, []byte("\n"))
 		}
@@ -96,7 +86,7 @@ func (r Reader) list(p *parser, dir string) (files []dirFile, err error) {
 			return err
 		case p.stopped:
 			return filepath.SkipAll
-		case entry.IsDir() && isSkipped(entry.Name()):
+		case entry.IsDir() && notAKey.MatchString(entry.Name()):
 			return filepath.SkipDir
 		case entry.IsDir() || r.skips(entry.Name()):
 			return nil
@@ -145,13 +135,6 @@ func (r Reader) parsesFiles() bool { return r.Files == Sections || r.Files == Me
 func (r Reader) skips(name string) bool {
 	if r.parsesFiles() && hiddenEnv.MatchString(name) && !strings.HasSuffix(name, ".swp") {
 		name = name[1:]
-	}
-	return isSkipped(name)
-}
-
-func isSkipped(name string) bool {
-	if compat.DirectoryBackups.On() {
-		return compat.SkipsName(name)
 	}
 	return notAKey.MatchString(name)
 }

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/text/document"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
@@ -60,7 +59,6 @@ const (
 type parser struct {
 	limits   limits
 	progress func(line, lines int) // may be nil
-	repeats  bool                  // a section may be there twice
 	expand   bool                  // see Reader.Expand
 
 	tree    Tree
@@ -93,7 +91,7 @@ type valueObject struct {
 }
 
 func newParser() *parser {
-	return &parser{limits: usualLimits, repeats: compat.RepeatedSections.On(), tree: Tree{}, kinds: Kinds{}}
+	return &parser{limits: usualLimits, tree: Tree{}, kinds: Kinds{}}
 }
 
 func (p *parser) result() (Tree, Kinds, error) {

@@ -4,7 +4,6 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -87,14 +86,13 @@ func parseEnvValue(from string, known envVariables) (value, left, problem string
 			value = value[:i[0]]
 		}
 		value = strings.TrimSpace(value)
-		strict := !compat.CopiedText.On()
-		if invisible := textfile.InvisibleEdge(value); invisible != "" && strict {
+		if invisible := textfile.InvisibleEdge(value); invisible != "" {
 			return "", "", "has " + invisible + ". Delete it, or put the value in single quotes"
 		}
 		if strings.ContainsRune(value, 0) {
 			return "", "", "has " + textfile.Describe(0) + ", so the file is damaged or not text"
 		}
-		if (strings.HasPrefix(value, "“") || strings.HasPrefix(value, "‘")) && strict {
+		if strings.HasPrefix(value, "“") || strings.HasPrefix(value, "‘") {
 			return "", "", "begins with a curly quote. Type straight quotes instead"
 		}
 		if envShellSyntax.MatchString(value) {

@@ -71,8 +71,8 @@ type jsonWalk struct {
 func (w *jsonWalk) line() int { return w.lines.lineAt(int(w.decoder.InputOffset())) }
 
 // readFields calls read with each name of an object and the first token of its value. The opening brace
-// has been read. A name may be there twice only with repeats.
-func (w *jsonWalk) readFields(repeats bool, read func(line int, name string, first json.Token) error) error {
+// has been read.
+func (w *jsonWalk) readFields(read func(line int, name string, first json.Token) error) error {
 	lines := map[string]int{}
 	for w.decoder.More() {
 		if w.stopped {
@@ -87,7 +87,7 @@ func (w *jsonWalk) readFields(repeats bool, read func(line int, name string, fir
 		if token, err = w.decoder.Token(); err != nil {
 			return err
 		}
-		if first, twice := lines[name]; twice && !repeats {
+		if first, twice := lines[name]; twice {
 			w.report(textfile.Twice(w.file, name, line, first))
 			_, err = w.readValue(token)
 		} else {
@@ -105,7 +105,7 @@ func (w *jsonWalk) readFields(repeats bool, read func(line int, name string, fir
 
 // addObject adds the keys of the object at path.
 func (w *jsonWalk) addObject(path string) error {
-	return w.readFields(w.repeats, func(line int, name string, first json.Token) error {
+	return w.readFields(func(line int, name string, first json.Token) error {
 		if name == "" {
 			w.fail(line, "a name is empty")
 			_, err := w.readValue(first)
@@ -168,7 +168,7 @@ func (w *jsonWalk) readValue(first json.Token) (any, error) {
 		return list, err
 	case json.Delim('{'):
 		fields := map[string]any{}
-		return fields, w.readFields(false, func(_ int, name string, first json.Token) (err error) {
+		return fields, w.readFields(func(_ int, name string, first json.Token) (err error) {
 			fields[name], err = w.readValue(first)
 			return err
 		})

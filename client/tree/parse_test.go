@@ -337,7 +337,7 @@ func TestNoSavedFormChangesATree(t *testing.T) {
 		}
 		dir := writeFiles(t, values)
 		got, err := tree.Load(dir)
-		exact, exactErr := tree.LoadExact(dir)
+		exact, exactErr := tree.Reader{Files: tree.ExactValues}.Load(dir)
 		for name, data := range values {
 			if err != nil || exactErr != nil || string(got[name].Data) != want["k0"] || string(exact[name].Data) != data {
 				t.Fatalf("%q as %s is %q, %v, and exactly %q, %v", want["k0"], name, got[name].Data, err, exact[name].Data, exactErr)

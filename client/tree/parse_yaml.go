@@ -2,7 +2,6 @@ package tree
 
 import (
 	"encoding/json"
-	"iter"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,7 +14,7 @@ import (
 )
 
 func (p *parser) parseYAML(text []byte) {
-	documents, mistakes := yamlfile.ParseUpTo(p.file, text, p.limits.entries, p.repeats, p.reach)
+	documents, mistakes := yamlfile.ParseUpTo(p.file, text, p.limits.entries, p.reach)
 	for _, mistake := range mistakes {
 		p.report(mistake)
 	}
@@ -50,7 +49,7 @@ const (
 
 // addMapping adds the keys below path. It reports whether the mapping has any names.
 func (p *parser) addMapping(path string, mapping *yaml.Node) (hasNames bool) {
-	for name, n := range p.pairs(mapping) {
+	for name, n := range yamlfile.Pairs(mapping) {
 		switch hasNames = true; {
 		case p.stopped:
 			return true
@@ -73,13 +72,6 @@ func (p *parser) addMapping(path string, mapping *yaml.Node) (hasNames bool) {
 		}
 	}
 	return hasNames
-}
-
-func (p *parser) pairs(mapping *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
-	if p.repeats {
-		return yamlfile.AllPairs(mapping)
-	}
-	return yamlfile.Pairs(mapping)
 }
 
 // checkName reports whether a name in a mapping is text. If not, it adds an error.
@@ -128,7 +120,7 @@ func (p *parser) yamlToJSON(n *yaml.Node) (v any, ok bool) {
 		return list, ok
 	case yaml.MappingNode:
 		fields, lines := map[string]any{}, map[string]int{}
-		for name, value := range p.pairs(n) {
+		for name, value := range yamlfile.Pairs(n) {
 			validName := p.checkName(name)
 			if first, twice := lines[name.Value]; twice {
 				p.report(textfile.Twice(p.file, name.Value, name.Line, first))

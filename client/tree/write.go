@@ -4,20 +4,12 @@ import (
 	"encoding/base64"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/fencekv/fencekv/internal/text/document"
 )
 
 // Write returns t as the content of a file. It fails if the format cannot hold t: .env has no
 // binary values, no content types and only simple keys. A null is an empty value there. Its quotes are
 // those of sh, see [EnvWarnings].
-func Write(t Tree, f Format) ([]byte, error) { return write(t, f, false) }
-
-// WriteTyped is like Write, but values that are numbers or booleans of JSON have no quotes. Parse
-// reads the same tree from both. [WriteDocument] doesn't have to guess.
-func WriteTyped(t Tree, f Format) ([]byte, error) { return write(t, f, true) }
-
-func write(t Tree, f Format, typed bool) ([]byte, error) {
+func Write(t Tree, f Format) ([]byte, error) {
 	encode := encodeValue
 	switch f {
 	case Env:
@@ -27,12 +19,7 @@ func write(t Tree, f Format, typed bool) ([]byte, error) {
 	case TOML:
 		encode = encodeTOMLValue
 	}
-	return f.writeObject(t.nested(func(v Value) any {
-		if typed && v.ContentType == "" && (document.Key{Data: v.Data}).Type() != document.String {
-			return literal(v.Data)
-		}
-		return encode(v)
-	}))
+	return f.writeObject(t.nested(encode))
 }
 
 func (f Format) writeObject(top object) ([]byte, error) {

@@ -13,7 +13,7 @@ import (
 )
 
 // WriteDocument returns the document that t stands for, with the types and names that kinds has. It guesses
-// the type of a key without a kind, like WriteTyped. A null or an empty object gives way to keys under it.
+// the type of a key without a kind. A null or an empty object gives way to keys under it.
 //
 // Parse reads the same keys back. So a value that no file can give is an object with $value or $base64, as in
 // Write, and a name keeps its second dollar sign where it would have another meaning without it.

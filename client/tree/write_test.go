@@ -5,8 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/fencekv/fencekv/client/tree"
 )
 
@@ -28,33 +26,6 @@ func TestExtremeTreesStaySmall(t *testing.T) {
 				t.Errorf("%s as %s: %d bytes, %v", name, format, len(file), err)
 			} else if got, err := tree.Parse("f", format, file); err != nil || !equalTrees(got, want) {
 				t.Errorf("%s as %s is not read back: %v", name, format, err)
-			}
-		}
-	}
-}
-
-// If this fails, a program gets "false", which is true in most languages, or a postcode loses its zero.
-func TestWriteTyped(t *testing.T) {
-	for text, bare := range map[string]bool{
-		"false": true, "true": true, "7": true, "-0": true, "1.50": true, "2E-3": true,
-		"007": false, "+1": false, "1.": false, " 1": false, "1\n": false, "True": false, "null": false, "": false,
-		`"e"`: false, "1_0": false, "NaN": false, "1e999": false, "9223372036854775808": false,
-	} {
-		want := tree.Tree{"k": {Data: []byte(text)}}
-		for format, layout := range map[tree.Format]string{tree.YAML: "k: %s\n", tree.JSON: "{\n  \"k\": %s\n}\n", tree.TOML: "k = %s\n"} {
-			expected, err := tree.Write(want, format)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if bare {
-				expected = fmt.Appendf(nil, layout, text)
-			}
-			file, err := tree.WriteTyped(want, format)
-			if diff := cmp.Diff(string(expected), string(file)); err != nil || diff != "" {
-				t.Errorf("%q as %s: %v\n%s", text, format, err, diff)
-			}
-			if got, err := tree.Parse("f", format, file); err != nil || !equalTrees(got, want) {
-				t.Errorf("%q as %s was read as %q, %v", text, format, got, err)
 			}
 		}
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
@@ -88,22 +87,6 @@ func TestBlame(t *testing.T) {
 				}
 				tell(c)
 			})
-		})
-	}
-}
-
-// If this fails, a pipeline of 0.5.0 takes exit code 9 for an undo, and the change stays.
-func TestUntestedChangeWithTheSwitch(t *testing.T) {
-	t.Setenv(compat.Variable, "0.5")
-	for _, flags := range []string{"", " --stages 1"} {
-		synctest.Test(t, func(t *testing.T) {
-			c := newCompany(t, 1)
-			c.set("cfg/", "{all: {a: old}, web: {b: old}}")
-			c.obey("w1", "cfg/all/", "cfg/web/")
-			c.obey("w2", "cfg/all/", "cfg/web/")
-			c.set("cfg/web/", "b: refuse-w")
-			c.launch(rollOutAll+flags, "a: new").ends(wire.ExitRollout, "(?s)can't be tested.*"+isUndone)
-			c.fencekv("get cfg/all/a", "", 0, "old")
 		})
 	}
 }

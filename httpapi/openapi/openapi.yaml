@@ -2565,9 +2565,7 @@ components:
     Leased:
       name: leased
       in: query
-      description: >-
-        Include the keys that expire, with a TTL or with a lease. The default is false, unless the
-        node runs with `FENCEKV_COMPAT` set to 0.3 or lower. Nodes before 0.5.0 refuse the parameter.
+      description: Include the keys that expire, with a TTL or with a lease. The default is false.
       allowEmptyValue: true
       schema: {type: boolean}
     DryRun:

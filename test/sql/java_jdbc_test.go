@@ -105,14 +105,6 @@ func TestJavaSameAsBare(t *testing.T) {
 	}
 }
 
-// If this fails, a program of 0.5.0 can't get its atomic batches back, or loses other results for them.
-func TestJavaBatchesOf05(t *testing.T) {
-	t.Parallel()
-	s := newStage(t)
-	s.owner.must(`CREATE TABLE others (id int);` + pgguard.Protect("others", "others"))
-	javaStart(s, javaURL(s.place), "FENCEKV_COMPAT=0.5").must("checkAtomicBatch", "checkOutsideTransactions", "checkStatements")
-}
-
 // If this fails, a frozen holder's advisory lock, such as that of a migration tool, blocks its successor.
 func TestJavaAdvisoryLock(t *testing.T) {
 	t.Parallel()

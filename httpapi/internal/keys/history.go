@@ -11,7 +11,6 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/internal/view"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/state/history"
 )
 
@@ -68,10 +67,10 @@ func (h *Handlers) ListChanges(w http.ResponseWriter, c *call.Call) error {
 	return nil
 }
 
-// queryScope reads the parameter leased. The node's switch sets its default.
+// queryScope reads the parameter leased.
 func queryScope(c *call.Call) (history.Scope, error) {
 	leased, err := c.QueryFlag("leased")
-	if leased || !c.Query.Has("leased") && compat.LeasedHistory.On() {
+	if leased {
 		return history.WithLeased, err
 	}
 	return history.Tree, err

@@ -26,7 +26,7 @@ func (d *decision) chooseEnd(failure Failure) Action {
 		return Abort
 	case d.Resumes && !d.InheritsUndo:
 		return Leave
-	case failure.IsUntested() && !d.UndoesUntested:
+	case failure.IsUntested():
 		return Hold
 	case d.Resumes:
 		return Abort

@@ -124,8 +124,6 @@ func (r *run) start(words []string) {
 			settings.Resumes, settings.InheritsUndo = true, true
 		case "node":
 			settings.Unattended, settings.Node = true, "kv1"
-		case "undoes-untested":
-			settings.UndoesUntested = true
 		case "repeat-trial":
 			record.SetPolicy(records.RepeatedTrial)
 		case "target":

@@ -28,7 +28,6 @@ type Settings struct {
 	SkipsIdleBakes bool // a later stage that adds no consumer needs no bake
 	Resumes        bool // the run has written no keys, so it has nothing to write back
 	TakesOver      bool // if it resumes, it may abort the rollout
-	UndoesUntested bool // as releases before 0.6.0 did
 
 	Unattended   bool   // nobody watches the run, so it does what on-call would
 	InheritsUndo bool   // it resumes in place of the leader, so it aborts where the first run would have undone

@@ -8,8 +8,6 @@ import (
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
-
-	"github.com/fencekv/fencekv/internal/compat"
 )
 
 const byteOrderMark = "\ufeff"
@@ -103,9 +101,6 @@ func unixLines(text []byte) []byte {
 	first := bytes.IndexByte(text, '\r')
 	if first < 0 {
 		return text
-	}
-	if compat.CarriageReturns.On() {
-		return bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
 	}
 	out := text[:first]
 	for i := first; i < len(text); i++ {

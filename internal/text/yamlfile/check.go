@@ -7,7 +7,6 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -26,7 +25,6 @@ type size struct{ entries, bytes, depth int }
 // checker finds the mistakes that the parser accepts.
 type checker struct {
 	file     string
-	repeats  bool                // a mapping may have a name twice
 	anchors  map[*yaml.Node]size // of the nodes with an anchor that have ended
 	expanded size                // the sum of all aliases
 	mistakes []*textfile.Error
@@ -95,7 +93,7 @@ func (c *checker) checkNames(mapping *yaml.Node) {
 		if name.Kind != yaml.ScalarNode {
 			continue
 		}
-		if last, _ := utf8.DecodeLastRuneInString(name.Value); name.Style == 0 && textfile.IsInvisible(last) && !compat.CopiedText.On() {
+		if last, _ := utf8.DecodeLastRuneInString(name.Value); name.Style == 0 && textfile.IsInvisible(last) {
 			c.add(invisibleAt(c.file, line, last))
 		}
 		id := name.Value
@@ -103,7 +101,7 @@ func (c *checker) checkNames(mapping *yaml.Node) {
 			id = "\xff" // differs from "<<" in quotes, and from all other names
 			c.checkMerge(line, Follow(mapping.Content[i+1]))
 		}
-		if first, twice := lines[id]; twice && (!c.repeats || name.Tag == mergeTag) {
+		if first, twice := lines[id]; twice {
 			c.add(textfile.Twice(c.file, name.Value, line, first))
 		} else {
 			lines[id] = line
@@ -124,7 +122,7 @@ func (c *checker) checkMerge(line int, value *yaml.Node) {
 // a colon or dash. The parser takes it for text, and the file gets another structure.
 func (c *checker) checkScalar(n *yaml.Node) {
 	i := strings.IndexFunc(n.Value, textfile.IsInvisible)
-	if i < 0 || n.Style != 0 || compat.CopiedText.On() {
+	if i < 0 || n.Style != 0 {
 		return
 	}
 	if before := n.Value[:i]; before == "" || before == "-" || strings.HasSuffix(before, ":") && !strings.Contains(before, " ") {

@@ -30,12 +30,12 @@ const (
 // safe to walk even then: those with an endless or too large expansion are left out. The text comes
 // from package textfile.
 func Parse(name string, text []byte) (documents []*yaml.Node, mistakes []*textfile.Error) {
-	return ParseUpTo(name, text, textfile.MaxEntries, false, func(int) {})
+	return ParseUpTo(name, text, textfile.MaxEntries, func(int) {})
 }
 
 // ParseUpTo is like Parse with another limit for the names and list items. It calls reach with the
-// line up to which the parser has read. With repeats, a mapping may have a name twice, see AllPairs.
-func ParseUpTo(name string, text []byte, maxEntries int, repeats bool, reach func(line int)) (documents []*yaml.Node, mistakes []*textfile.Error) {
+// line up to which the parser has read.
+func ParseUpTo(name string, text []byte, maxEntries int, reach func(line int)) (documents []*yaml.Node, mistakes []*textfile.Error) {
 	if mistake := cmp.Or(textfile.CheckFence(name, text), checkLimits(name, text, maxEntries)); mistake != nil {
 		return nil, []*textfile.Error{mistake}
 	}
@@ -44,7 +44,7 @@ func ParseUpTo(name string, text []byte, maxEntries int, repeats bool, reach fun
 		problem := fmt.Sprintf(`contains %U, which not all programs read as text: write \u%04x in double quotes`, r, r)
 		return nil, []*textfile.Error{{File: name, Line: textfile.LineAt(text, i), Text: problem}}
 	}
-	c := &checker{file: name, repeats: repeats, anchors: map[*yaml.Node]size{}}
+	c := &checker{file: name, anchors: map[*yaml.Node]size{}}
 	decoder := yaml.NewDecoder(io.TeeReader(withoutVersion(text), &lineMeter{reach: reach}))
 	for {
 		var document yaml.Node
@@ -121,22 +121,17 @@ func Follow(n *yaml.Node) *yaml.Node {
 // names hide those that it merges with <<, and an earlier merge hides a later one.
 func Pairs(mapping *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
 	return func(yield func(name, value *yaml.Node) bool) {
-		yieldPairs(mapping, make(map[string]bool, len(mapping.Content)/2), false, yield)
+		yieldPairs(mapping, make(map[string]bool, len(mapping.Content)/2), yield)
 	}
 }
 
-// AllPairs is like Pairs, but yields a name as often as the mapping itself has it.
-func AllPairs(mapping *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
-	return func(yield func(name, value *yaml.Node) bool) { yieldPairs(mapping, map[string]bool{}, true, yield) }
-}
-
-func yieldPairs(mapping *yaml.Node, seen map[string]bool, repeats bool, yield func(name, value *yaml.Node) bool) bool {
+func yieldPairs(mapping *yaml.Node, seen map[string]bool, yield func(name, value *yaml.Node) bool) bool {
 	var merged []*yaml.Node
 	for i := 0; i < len(mapping.Content); i += 2 {
 		name, value := Follow(mapping.Content[i]), Follow(mapping.Content[i+1])
 		if name.Tag == mergeTag {
 			merged = mergedBy(value)
-		} else if !seen[name.Value] || repeats {
+		} else if !seen[name.Value] {
 			seen[name.Value] = true
 			if !yield(name, value) {
 				return false
@@ -144,7 +139,7 @@ func yieldPairs(mapping *yaml.Node, seen map[string]bool, repeats bool, yield fu
 		}
 	}
 	for _, other := range merged {
-		if other = Follow(other); other.Kind == yaml.MappingNode && !yieldPairs(other, seen, false, yield) {
+		if other = Follow(other); other.Kind == yaml.MappingNode && !yieldPairs(other, seen, yield) {
 			return false
 		}
 	}

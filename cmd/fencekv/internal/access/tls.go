@@ -19,7 +19,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/ops/authority"
 	"github.com/fencekv/fencekv/internal/server"
 	"github.com/fencekv/fencekv/internal/sys/datadir"
@@ -343,9 +342,6 @@ func showIssued(out io.Writer, ca *authority.Authority, state string, all []auth
 	s := term.Sheet{
 		Head: []string{"", "file", "for", "expires"},
 		Rows: [][]string{{state, ca.CAKey(), "CA", ca.Ends().Format(time.DateOnly)}},
-	}
-	if compat.TLSHeading.On() {
-		s.Head[3] = "ends"
 	}
 	for _, one := range all {
 		names := slices.Clone(one.DNSNames)

@@ -1,25 +1,18 @@
 package cli
 
 import (
-	"github.com/spf13/cobra"
-
-	"github.com/fencekv/fencekv/internal/compat"
+	"fmt"
+	"regexp"
 )
 
-// applyCompat checks the switch, and gives flags the defaults of the release that it names.
-func applyCompat(a *App, cmd *cobra.Command) error {
-	if err := compat.Check(a.Env(compat.Variable)); err != nil {
-		return err
+// retiredCompat matches the values of FENCEKV_COMPAT that changed results up to 0.11.0. Later values never did.
+var retiredCompat = regexp.MustCompile(`^0\.[2-5](\.0)?$`)
+
+// checkCompat refuses to run a script that relies on the results of an old release. It would silently get others.
+func checkCompat(value string) error {
+	if !retiredCompat.MatchString(value) {
+		return nil
 	}
-	for _, c := range compat.Cases() {
-		for _, d := range c.Defaults {
-			if !c.On() || cmd.CommandPath() != "fencekv "+d.Command || cmd.Flag(d.Flag).Changed {
-				continue
-			}
-			if err := cmd.Flag(d.Flag).Value.Set(d.Value); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return fmt.Errorf("FENCEKV_COMPAT=%s asks for results that fencekv no longer gives, so nothing was done\n"+
+		"See what changes in the changelog of 0.12.0, and then unset the variable", value)
 }

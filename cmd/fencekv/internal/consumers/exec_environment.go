@@ -145,7 +145,7 @@ func (c *execConfig) variables(t *client.Tree) (set map[string]variable, keys []
 			return nil, nil, err
 		}
 		for name, v := range named {
-			v.value = follow.ProgramText(follow.ValueOf(t.Keys[v.key]))
+			v.value = follow.ValueOf(t.Keys[v.key]).Text()
 			set[name] = v
 		}
 	}

@@ -5,8 +5,6 @@ import (
 	"regexp"
 	"strings"
 	"unicode"
-
-	"github.com/fencekv/fencekv/internal/compat"
 )
 
 // A key arrives under up to two names. Its capital name is what most programs expect: db/host is
@@ -60,12 +58,11 @@ func nameVariables(keys []string, prefix string) (map[string]variable, error) {
 		sharing[capitalName(short)]++
 		exact[exactName(short)] = true
 	}
-	set, onlyCapitals := map[string]variable{}, compat.CapitalNames.On()
+	set := map[string]variable{}
 	for _, key := range keys {
 		short := strings.TrimPrefix(key, prefix)
 		name, own := capitalName(short), exactName(short)
 		switch {
-		case onlyCapitals:
 		case !hasUsableName(short):
 			return nil, fmt.Errorf("%s can't be a variable: its name would be %s, because only ASCII letters and digits stay; rename the key, or leave it out with --exclude", key, name)
 		case sharing[name] > 1 && exact[name] && own != "" && (own == short || own == strings.ToUpper(own)):
@@ -78,9 +75,7 @@ func nameVariables(keys []string, prefix string) (map[string]variable, error) {
 		}
 		set[name] = variable{key: key}
 	}
-	if !onlyCapitals {
-		addSecondNames(set, keys, prefix)
-	}
+	addSecondNames(set, keys, prefix)
 	return set, nil
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
-	"github.com/fencekv/fencekv/internal/compat"
 )
 
 // watchedFiles is the target of `fencekv render --watch`. With --exec, it takes a turn before it replaces
@@ -37,11 +36,9 @@ func (r *renderer) watch(ctx context.Context, c *cli.Caller) error {
 	if !slices.ContainsFunc(r.cfg.files, func(f renderedFile) bool { return f.out == toStdout }) {
 		r.app.Host.OutliveReaders()
 	}
-	if !compat.RenderHangup.On() {
-		hangups, stopCatching := r.app.Host.CatchHangups()
-		defer stopCatching()
-		w.hangups = hangups
-	}
+	hangups, stopCatching := r.app.Host.CatchHangups()
+	defer stopCatching()
+	w.hangups = hangups
 	r.cfg.PrepareHealthCheck(r.app, r.secrets, func() []string { return cli.WithoutCredential(childEnvironment(r.app)) })
 	proc.ReapOrphans()
 	r.reporter = r.cfg.NewReporter(r.app, c, "render")

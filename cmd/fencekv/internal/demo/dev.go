@@ -103,9 +103,9 @@ it is started again, so you can kill one and watch the others. Ctrl-C stops
 all. With -o json, dev prints one line with "addr" and "data" once it is ready.
 
 With a command, such as your tests, dev starts one node on free ports. It sets
-FENCEKV_ADDR, and hides your contexts and all other FENCEKV_ variables but
-FENCEKV_COMPAT. Signals are passed on. When the command exits or dev is killed,
-the node and all processes of the command end.
+FENCEKV_ADDR, and hides your contexts and all other FENCEKV_ variables. Signals
+are passed on. When the command exits or dev is killed, the node and all
+processes of the command end.
 
 Exit code: the command's own (128 + N if signal N killed it), else 125 the node
 or a file failed, 126 the command cannot run, 127 no such command.`,

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/internal/compat"
 )
 
 var (
@@ -42,12 +41,9 @@ func nodeEnviron(environ []string) []string {
 	return append(withoutSettings(environ), "NOTIFY_SOCKET=")
 }
 
-// withoutSettings removes all variables of fencekv, also those that no release has yet. The switch for earlier
-// behavior stays, because it names no cluster, and tests should run as the application does.
+// withoutSettings removes all variables of fencekv, also those that no release has yet.
 func withoutSettings(environ []string) []string {
-	return slices.DeleteFunc(slices.Clone(environ), func(pair string) bool {
-		return ownVariable.MatchString(pair) && !strings.HasPrefix(pair, compat.Variable+"=")
-	})
+	return slices.DeleteFunc(slices.Clone(environ), ownVariable.MatchString)
 }
 
 // checkJavaSettings refuses a variable that would send the starter to another cluster. It can't be removed,

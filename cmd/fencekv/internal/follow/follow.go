@@ -13,7 +13,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
-	"github.com/fencekv/fencekv/internal/compat"
 )
 
 // ConsumerFlags are the flags that exec and render have in common.
@@ -63,9 +62,6 @@ func (f *ConsumerFlags) Define(cmd *cobra.Command) {
 func (f *ConsumerFlags) Complete() (err error) {
 	if len(f.Prefix) == 0 {
 		return errors.New("--prefix is missing\nSay which keys to use, for example with --prefix app/web/")
-	}
-	if compat.LastPrefix.On() {
-		f.Prefix = Layers{f.Prefix.Top()}
 	}
 	for _, prefix := range f.Prefix {
 		if err := trees.ParsePrefix(prefix); err != nil {

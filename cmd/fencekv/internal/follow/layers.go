@@ -14,7 +14,6 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/text/document"
 )
 
@@ -213,12 +212,4 @@ func (l Layers) watch(ctx context.Context, prefix string, trees iter.Seq2[*clien
 			}
 		}
 	}
-}
-
-// ProgramText returns a value as exec and render pass it on.
-func ProgramText(v tree.Value) string {
-	if compat.NullText.On() {
-		return string(v.Data)
-	}
-	return v.Text()
 }

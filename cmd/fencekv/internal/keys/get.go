@@ -16,7 +16,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/compat"
 )
 
 // read is the output of get -o json. The server sends the same facts in headers, with the value as
@@ -72,7 +71,7 @@ prints exactly the bytes.`,
 			}
 			entry, err := cli.Call(cmd.Context(), c, func(ctx context.Context) (*client.Entry, error) {
 				entry, err := c.Get(ctx, args[0], options...)
-				if err != nil && !cmd.Flags().Changed("revision") && !compat.VersionNames.On() {
+				if err != nil && !cmd.Flags().Changed("revision") {
 					return getVersion(ctx, c.Client, args[0], options, err)
 				}
 				return entry, err

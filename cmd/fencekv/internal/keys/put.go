@@ -18,7 +18,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/sops"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/text/document"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
@@ -75,7 +74,7 @@ A key keeps its type if the text fits. See docs/configure/files.md.`,
 					}
 				}()
 			}
-			if curl != "" && !compat.PutBytes.On() {
+			if curl != "" {
 				read := data
 				if data, err = cleanValue(args[0], args[1], read, cmd.Flags().Changed("content-type")); err != nil {
 					return err

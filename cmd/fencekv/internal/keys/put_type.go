@@ -2,11 +2,8 @@ package keys
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 
 	"github.com/fencekv/fencekv/client"
@@ -14,7 +11,6 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/calltrace"
-	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/text/document"
 )
 
@@ -35,7 +31,6 @@ type typedPut struct {
 
 	// These are set by prepare.
 	kind    string // to send in a transaction
-	asTxn   bool
 	existed bool
 }
 
@@ -65,14 +60,9 @@ func fits(t document.Type, text []byte) bool {
 // prepare chooses the kind. That takes a read, because a kind also says which slashes are part of the key's name.
 func (p *typedPut) prepare(ctx context.Context, c *cli.Caller) error {
 	if p.stated == document.Unknown {
-		err := p.prepareGuess(ctx, c)
-		if problem, ok := errors.AsType[*client.Problem](err); ok && problem.Status < http.StatusTooManyRequests {
-			return nil // the key is new, or the put gets the same refusal
-		}
-		return cli.AsRefusal(err)
+		return nil
 	}
 	p.kind = string(p.stated)
-	p.asTxn = true
 	old, err := c.History(ctx, p.value.Name)
 	if client.CodeOf(err) == wire.CodeKeyNotFound {
 		return nil
@@ -85,41 +75,12 @@ func (p *typedPut) prepare(ctx context.Context, c *cli.Caller) error {
 	return nil
 }
 
-// prepareGuess lets the key forget its type, if the switch asks for that and programs would notice.
-func (p *typedPut) prepareGuess(ctx context.Context, c *cli.Caller) error {
-	if !compat.PutGuess.On() || p.plainOnly {
-		return nil
-	}
-	old, err := describeIfAllowed(ctx, c, p.value.Name)
-	if old == nil || old.Deleted {
-		return err
-	}
-	p.kind = cmp.Or(document.NamesOf(old.Kind), document.NoKind)
-	p.existed = true
-	before := keyOf(old.ValueMeta, nil)
-	if !hasRecordedType(before) {
-		before.Data = p.value.Data // it may have had the same guess
-	}
-	kept := p.value.Replacing(before)
-	if kept.Type() == p.value.Type() && kept.ContentType == p.value.ContentType {
-		return nil
-	}
-	status, err := c.Client.Status(ctx)
-	p.asTxn = err == nil && status.Level >= uint64(fsm.Level4)
-	return err
-}
-
 // send makes the write.
 func (p *typedPut) send(ctx context.Context, c *cli.Caller, options []client.WriteOption) (*client.Written, error) {
-	chosen, other := p.sendPlain, p.sendTxn
-	if p.asTxn {
-		chosen, other = other, chosen
+	if p.stated == document.Unknown {
+		return p.sendPlain(ctx, c, options)
 	}
-	written, err := chosen(ctx, c, options)
-	if client.CodeOf(err) == wire.CodeRequestMismatch && p.stated == document.Unknown && p.kind != "" {
-		return other(ctx, c, options) // the first try of this request may have found another type
-	}
-	return written, err
+	return p.sendTxn(ctx, c, options)
 }
 
 func (p *typedPut) sendPlain(ctx context.Context, c *cli.Caller, options []client.WriteOption) (*client.Written, error) {

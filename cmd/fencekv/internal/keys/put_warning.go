@@ -13,7 +13,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/text/document"
 )
 
@@ -58,9 +57,6 @@ func (p *typedPut) warnOfType(ctx context.Context, a *cli.App, c *cli.Caller, re
 		cli.NoteLines(a, p.advice(a, head+", which programs may take for true whatever it says.", document.Boolean, change))
 	case change.before != document.Unknown && change.before != document.String && change.before != change.now:
 		cli.NoteLines(a, p.advice(a, head+", and was "+nameOf(change.before)+".", change.before, change))
-	case compat.PutGuess.On() && p.value.Type() != document.String && (!change.confirmed || change.now != p.value.Type()):
-		cli.Notef(a, "fencekv: warning: %s keeps any type that it had. %s changes that only if you may read the key, and not with --ttl or --sequence\n",
-			term.Printable(p.value.Name), compat.Variable)
 	}
 }
 

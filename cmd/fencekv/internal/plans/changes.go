@@ -67,10 +67,9 @@ func compareLayer(w treefile.Tree, have *trees.Tree, prune bool) (_ []tree.Chang
 		changes = append(changes, filledPlaces(w, have, changes)...)
 	}
 	changes = slices.DeleteFunc(changes, func(c tree.Change) bool { return c.Kind == tree.Delete && w.LeftOut[c.Key] })
-	changes, ofEarlier := keepEarlier(w, have, changes)
 	changes = append(changes, typed.Updates...)
 	trees.SortChanges(changes)
-	notes = slices.Concat(w.Notes, ofEarlier, ofLeased, treecheck.NoteKeptTypes(w, have.Prefix, typed.Kept),
+	notes = slices.Concat(w.Notes, ofLeased, treecheck.NoteKeptTypes(w, have.Prefix, typed.Kept),
 		treecheck.WarnOfMeanings(w, changes), treecheck.WarnOfLookalikes(have, changes))
 	if !prune {
 		notes = append(notes, treecheck.WarnOfLeftovers(w, have, changes)...)

@@ -23,8 +23,7 @@ see fencekv rollout status. If one refuses it, or after Ctrl-C, apply writes the
 old values back with the same token and exits with 9. It also exits with 9 after
 fencekv rollout abort. It exits with 9 and undoes nothing if this run has
 changed no keys, if earlier failures keep consumers from testing the change, or
-if one gets sick after the change has cured its service. With
-FENCEKV_COMPAT=0.5, it undoes such an untested change.
+if one gets sick after the change has cured its service.
 
 --take-over never takes over a running rollout. Without --wait, it waits 20s for
 the lock, so that the lock of a killed job expires. With --unattended, a failed

@@ -17,7 +17,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
 	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 	"github.com/fencekv/fencekv/internal/state/steering"
@@ -88,7 +87,7 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 func (s *setup) settings() steering.Settings {
 	return steering.Settings{
 		Bake: s.bake, Timeout: s.timeout, MinConsumers: int64(s.consumers), HasCheck: s.check != "",
-		SkipsIdleBakes: s.HasTarget(), Resumes: len(s.changes) == 0, TakesOver: s.takesOver, UndoesUntested: compat.UntestedRollouts.On(),
+		SkipsIdleBakes: s.HasTarget(), Resumes: len(s.changes) == 0, TakesOver: s.takesOver,
 		Unattended: s.unattended, InheritsUndo: s.inherits,
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/compat"
 )
 
 func Command(a *cli.App) *cobra.Command {
@@ -317,7 +316,7 @@ func listRollouts(ctx context.Context, a *cli.App, c *cli.Caller) error {
 	if err := a.ShowResult(all, func() term.Sheet { return sheet }); err != nil {
 		return err
 	}
-	if a.Flags.Output != cli.AsJSON && len(all.Trees) > 0 && !compat.RolloutTable.On() {
+	if a.Flags.Output != cli.AsJSON && len(all.Trees) > 0 {
 		fmt.Fprintln(a.Stdout)
 		if err := treesSheet(all).Print(a.Stdout); err != nil {
 			return err

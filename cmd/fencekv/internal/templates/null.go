@@ -8,7 +8,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/fencekv/fencekv/client/tree"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -83,7 +82,7 @@ func (w *nullWatch) functions() template.FuncMap {
 
 // text returns a value for a template, and notes if it is null.
 func (w *nullWatch) text(name string, v tree.Value) string {
-	text := follow.ProgramText(v)
+	text := v.Text()
 	w.last = name
 	if text == "" && len(v.Data) > 0 {
 		w.read = name

@@ -8,7 +8,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
-	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/text/document"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
@@ -49,16 +48,4 @@ func WarnOfLeased(w treefile.Tree, prefix string, keys []string) []string {
 	}
 	return []string{fmt.Sprintf("%s: warning: %s with a TTL or a lease, such as %s, will still expire, because an equal value is no change. To end a TTL, use fencekv put",
 		w.Name, term.CountOf(len(keys), "key"), textfile.Quote(prefix+slices.Min(keys)))}
-}
-
-// WarnOfNewerRules warns of the changed files of a directory that give another result than in 0.2.
-func WarnOfNewerRules(w treefile.Tree, prefix string, backups, converted []string) (warnings []string) {
-	warn := func(keys []string, text string) {
-		for _, key := range keys {
-			warnings = append(warnings, fmt.Sprintf("%s: warning: %s %s, set %s=0.2", w.FileOf(key), textfile.Quote(prefix+key), text, compat.Variable))
-		}
-	}
-	warn(backups, "stays as it is, because the file counts as a backup. To store it")
-	warn(converted, "becomes UTF-8 with line feeds. To keep the bytes of its file")
-	return warnings
 }

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/client/tree"
-	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -106,15 +105,3 @@ func IsDir(path string) bool {
 
 // parsesFiles reports whether the files of a directory are parsed.
 func (f *Flags) parsesFiles() bool { return f.files == "sections" || f.files == "merged" }
-
-// EarlierValue returns what 0.2 would store in a key now, and whether it would store anything.
-func (w Tree) EarlierValue(key string) (value []byte, found bool) {
-	if info, err := os.Stat(w.FileOf(key)); err != nil || !info.Mode().IsRegular() || slices.ContainsFunc(strings.Split(key, "/"), compat.SkipsName) {
-		return nil, false
-	}
-	data, err := textfile.ReadBytes(w.FileOf(key), textfile.MaxSettings)
-	if !w.Exact {
-		data = compat.FileValue(data)
-	}
-	return data, err == nil
-}

@@ -15,7 +15,7 @@ import (
 )
 
 // ReadChanges is ReadHistory for commands that act on the result. It leaves out the keys that expire, as plans
-// and rollbacks do, whatever FENCEKV_COMPAT says here or on the node.
+// and rollbacks do, even if a node of 0.11.0 has another default.
 func ReadChanges(ctx context.Context, c *client.Client, prefix string, limit int, options ...client.ReadOption) (*client.Changes, error) {
 	return ReadHistory(ctx, c, prefix, limit, append(slices.Clip(options), client.IncludeLeased(false))...)
 }

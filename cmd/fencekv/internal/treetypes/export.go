@@ -5,7 +5,6 @@ import (
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
-	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/text/document"
 )
 
@@ -14,9 +13,6 @@ import (
 
 // isUntypedExport reports whether w is what export writes without --typed, perhaps with edits.
 func isUntypedExport(w treefile.Tree, have *trees.Tree) bool {
-	if compat.StatedTypes.On() {
-		return hasOnlyText(w)
-	}
 	return judgeFile(collectFile(w, have)) != typedFile
 }
 
@@ -130,14 +126,4 @@ func (f fileFacts) with(c clue, k keyFacts, revision uint64) fileFacts {
 		}
 	}
 	return f
-}
-
-// hasOnlyText reports whether there is no number, boolean or date outside of lists.
-func hasOnlyText(w treefile.Tree) bool {
-	for _, kind := range w.Kinds {
-		if isBareType(trees.KindOf(kind).Type) {
-			return false
-		}
-	}
-	return true
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/text/document"
 )
 
@@ -19,10 +18,9 @@ import (
 func keepTypes(w treefile.Tree, have *trees.Tree, values tree.Tree) Choice {
 	choice := Choice{Values: maps.Clone(values), Kinds: tree.Kinds{}}
 	isExport := !w.RecordKinds && isUntypedExport(w, have)
-	editsStateTypes := compat.StatedTypes.On()
 	sections := sync.OnceValue(func() document.Sections { return sectionsOf(have) })
 	for key, v := range values {
-		f := writeFacts{keyFacts: collectKey(&w, have, key, v), editsStateTypes: editsStateTypes}
+		f := writeFacts{keyFacts: collectKey(&w, have, key, v)}
 		f.exported = isExport && treefile.HasTypes(f.format)
 		f.plain = f.afterPlainWrite()
 		f.kept = trees.KindOf(f.plain.Kind)
@@ -48,10 +46,9 @@ func keepTypes(w treefile.Tree, have *trees.Tree, values tree.Tree) Choice {
 // writeFacts is what is known about the write of one key.
 type writeFacts struct {
 	keyFacts
-	plain           document.Key  // see afterPlainWrite
-	kept            document.Kind // of plain. It has no type if none is recorded, or if the new text doesn't fit
-	exported        bool          // the value is in an export without types
-	editsStateTypes bool          // as in 0.4
+	plain    document.Key  // see afterPlainWrite
+	kept     document.Kind // of plain. It has no type if none is recorded, or if the new text doesn't fit
+	exported bool          // the value is in an export without types
 }
 
 // typeCase says where the type of a key comes from.
@@ -80,8 +77,6 @@ func judgeType(f writeFacts) typeCase {
 			return protectingQuotes
 		}
 		return habitualQuotes
-	case f.editsStateTypes && !f.unchanged:
-		return statedType
 	case f.exported && f.fitsRecordedType():
 		return exportedType
 	case f.exported && f.quotesSameType():

@@ -7,14 +7,9 @@ import { ABSENT, decodeVersion, diffView, maskedKeys, note, readVersion } from "
 
 const PAGE = 10;
 
-/** Reads a history or diff as a rollback sees it, also from a node with FENCEKV_COMPAT=0.3. */
-export async function readPast(client, path, query) {
-  try {
-    return await client.read(path, { ...query, leased: "false" }); // a boolean false is not sent
-  } catch (/** @type {any} */ error) {
-    if (error.problem?.field !== "leased") throw error;
-    return client.read(path, query); // the node is older than 0.5.0
-  }
+/** Reads a history or diff as a rollback sees it, even if a node of 0.11.0 has another default. */
+export function readPast(client, path, query) {
+  return client.read(path, { ...query, leased: "false" }); // a boolean false is not sent
 }
 
 /** Resolves to an element with the first keys, which reads the others when the user asks. */

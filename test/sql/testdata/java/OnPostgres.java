@@ -180,10 +180,6 @@ final class OnPostgres extends OnAnyDatabase {
     }
   }
 
-  public void checkAtomicBatch() throws Exception {
-    expect("0", rowsAfterFailedBatch());
-  }
-
   public void checkPartialBatch() throws Exception {
     expect(false, rowsAfterFailedBatch().equals("0"));
   }

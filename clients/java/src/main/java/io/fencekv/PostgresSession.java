@@ -45,12 +45,8 @@ final class PostgresSession implements SqlGuard.Interceptor {
     this.connection = connection;
     this.name = name;
     this.nameBefore = nameBefore;
-    var added = new PostgresTransactions(connection, name, nameBefore != null);
-    if (!enough) {
-      this.transactions = added;
-    } else {
-      this.transactions = Compat.ATOMIC_BATCHES ? added::interceptBatches : NONE;
-    }
+    this.transactions =
+        enough ? NONE : new PostgresTransactions(connection, name, nameBefore != null);
   }
 
   /** Leaves the session's name alone, because a pooler might pass it on. */

@@ -61,16 +61,6 @@ final class PostgresTransactions implements SqlGuard.Interceptor {
     };
   }
 
-  /** Adds a transaction only to a batch in auto-commit mode. The session must have the name. */
-  Object interceptBatches(String method, Object[] args, String sql, SqlGuard.Invocation call)
-      throws SQLException {
-    if (Sql.takesSql(method, args)) {
-      inspect(sql);
-    }
-    boolean isBatch = method.equals("executeBatch") || method.equals("executeLargeBatch");
-    return isBatch && connection.getAutoCommit() ? execute(sql, call) : call.run();
-  }
-
   private void inspect(String sql) throws SQLException {
     for (Matcher found = CONTROL.matcher(QUOTED.matcher(sql).replaceAll(" ")); found.find();) {
       untracked = true;

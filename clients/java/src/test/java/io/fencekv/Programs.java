@@ -25,7 +25,6 @@ final class Programs {
     List<String> rest = List.of(args).subList(1, args.length);
     switch (args[0]) {
       case "environment" -> useEnvironment(rest);
-      case "compat" -> System.out.print(rest.stream().filter(Compat::hasAtomicBatches).toList());
       case "documents" -> printDocuments(kv, rest);
       case "freeze" -> freeze(kv);
       case "login" -> logInAgain(kv);
