@@ -9,7 +9,7 @@ import (
 
 // Number is the version of the binary, the packages and the clients. The manifests and the clients
 // for Python and JavaScript have to repeat it, and a test names each file that differs.
-const Number = "0.11.0"
+const Number = "0.12.0"
 
 // OfNode returns the version of a node, given the build that it reports and the newest level that it
 // knows. Releases before 0.4.0 report no number, but each of them knows another level.
