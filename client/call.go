@@ -65,13 +65,6 @@ type Call struct {
 	// gives up when no node has received it for Config.Timeout.
 	RetryDuringWait bool
 
-	// Deprecated: Use WithRequestID.
-	Identified bool
-	// Deprecated: Use AtMostOnce.
-	Once bool
-	// Deprecated: Use GetBody.
-	Open func() (io.ReadCloser, int64, error)
-
 	// traffic comes from the context in do. Whoever makes single tries sets it.
 	traffic traffic.Kind
 	// stay keeps the put of a report at a busy node; nil for other calls.
@@ -139,7 +132,6 @@ func (op *Call) mutates() bool {
 // Do makes a call of any route, with the same retries and errors as the methods for single routes.
 // It returns the store's answer together with a refusal.
 func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
-	op.applyDeprecatedFields()
 	if op.WithRequestID || op.RequestID != "" {
 		op.scope, op.rest = op.readScope(), op.readWait()
 	}

@@ -71,9 +71,6 @@ type LockOptions struct {
 	// Value and ContentType are what the grant writes to Key. Value can have up to 32,000 bytes.
 	Value       []byte
 	ContentType string
-
-	// Deprecated: Adopt has no effect, because the store accepts only its own tokens.
-	Adopt bool
 }
 
 // normalize fills in the defaults and checks the options.

@@ -48,11 +48,6 @@ func NewCommand(r Request, op Op) *Command {
 	return &Command{Request: r, Op: op}
 }
 
-// CommandLevel is Level1.
-//
-// Deprecated: Use KnownLevel.
-const CommandLevel = 1
-
 // fingerprint returns a hash of what an operation asks for, and who asks. A resend has the same
 // fingerprint as the first copy. If it has not, another request was sent under the same ID.
 //

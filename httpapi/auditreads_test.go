@@ -104,7 +104,6 @@ var readCases = []readCase{
 	{request: "POST /v1/rollback/app/secrets/?dry-run", status: 200, body: "{}", reveals: "app/secrets/staged/db"},
 	{request: "POST /v1/rollback/app/secrets/", status: 200, body: `{"tokens":[$TOKEN]}`, reveals: "app/secrets/staged/db", once: true},
 	{request: "POST /v1/erase/app/secrets/db", status: 200},
-	{request: "POST /v1/purge?prefix=app/", status: 200},
 	{request: "POST /v1/write-only", status: 200, body: `{"keys":["app/secrets/db"]}`},
 	{request: "GET /v1/policies", status: 200},
 	{request: "PUT /v1/policies/app/secrets/", status: 200, body: `{"maxKeys":100}`},

@@ -168,7 +168,6 @@ func (c *linkCall) changeResult(r *link.Result) bool {
 		return false
 	}
 	answers.Audit.AddDecision(&c.call, d)
-	answers.Metrics.Decisions.Count(d)
 	*r = link.Result{
 		Created: d.Created, Continuity: d.Continuity, Revision: d.Revision, Version: d.Version, Token: d.Token, MaxToken: d.MaxToken,
 		ClockMs: d.ClockMs, WallMs: d.WallMs, TTLMs: d.TTLMs, RemainingMs: d.RemainingMs, Holder: d.Holder, LeaseID: d.LeaseID,

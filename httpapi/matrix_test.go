@@ -65,7 +65,6 @@ var routes = []route{
 	{"PUT /v1/policies/#", `{"retentionMs":0}`, "admin", forResource},
 	{"POST /v1/write-only", `{"keys":["#"]}`, "read write", forKey},
 	{"POST /v1/batch", `{"op":"put","key":"#","value":"1"}`, "write", forKey},
-	{"POST /v1/purge?prefix=#", "", "admin", forPrefix},
 	{"POST /v1/acquire/#", `{"holder":"A","ttlMs":1000}`, "lock", forResource},
 	{"POST /v1/renew/#", `{"leaseId":"x"}`, "lock", forResource},
 	{"POST /v1/release/#", `{"leaseId":"x"}`, "lock", forResource},

@@ -119,13 +119,6 @@ func (g groups) routes() []route {
 				headers: []string{"Idempotency-Key", "Request-Id", "Request-Base", "Change-Reason"},
 			},
 		}},
-		{"/v1/purge", "", []endpoint{
-			{
-				method: "POST", serve: g.deprecated.purge, needs: onPrefix(fsm.RightAdmin), traits: call.Ordinary,
-				params:  []string{"prefix"},
-				headers: []string{"Idempotency-Key", "Request-Id", "Request-Base", "Change-Reason"},
-			},
-		}},
 		{"/v1/touch/", anySegments, []endpoint{
 			{
 				method: "POST", serve: g.locks.TouchLock, needs: onResource(fsm.RightLock), traits: call.Ordinary,

@@ -115,7 +115,6 @@ type groups struct {
 	locks      *locks.Handlers
 	links      *links
 	pages      pageHandlers
-	deprecated deprecated
 }
 
 func (h *Handler) newGroups(cfg *Config) groups {
@@ -146,7 +145,6 @@ func (h *Handler) newGroups(cfg *Config) groups {
 		&admin.Sessions{Access: h.access, Answers: h.answers, SignOn: login.NewSignOn(logins, cfg.ClientSecret)},
 		h.locks, h.links,
 		pageHandlers{},
-		deprecated{h.states},
 	}
 }
 

@@ -96,11 +96,6 @@ func (s *Store) WithTimeout(timeout time.Duration) *Store {
 // ErrNotPointer says that a key has a value that is not a pointer.
 var ErrNotPointer = errors.New("publish: the value is not a pointer to a file")
 
-// ErrCollected is never returned.
-//
-// Deprecated: Collect deletes no upload that can still be published.
-var ErrCollected = errors.New("publish: the upload was collected")
-
 // tries limits how often an operation starts again because others have written meanwhile.
 const tries = 10
 

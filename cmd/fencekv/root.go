@@ -125,6 +125,5 @@ file as one transaction, rolls it out to your services, and can undo it.`,
 	help.Add(root)
 	cli.AddFlagCompletions(a, root)
 	help.ExplainUsage(root)
-	addDeprecated(a, root)
 	return root
 }

@@ -9,7 +9,7 @@ import (
 
 // notOnWindows lists the commands that run a node or change its data. They need syncs of directories
 // and signals. Package proc refuses those that run other programs.
-var notOnWindows = []string{"fencekv serve", "fencekv dev", "fencekv demo", "fencekv drill", "fencekv recover", "fencekv migrate"}
+var notOnWindows = []string{"fencekv serve", "fencekv dev", "fencekv demo", "fencekv recover", "fencekv migrate"}
 
 // checkSystem refuses a command that doesn't work on this value of GOOS.
 func checkSystem(cmd *cobra.Command, system string) error {

@@ -845,33 +845,6 @@ paths:
               schema: {$ref: '#/components/schemas/Changed'}
         default: {$ref: '#/components/responses/WriteProblem'}
 
-  /v1/purge:
-    x-scope: none
-    post:
-      operationId: purge
-      deprecated: true
-      tags: [locks]
-      summary: Do nothing, because the store cleans up by itself
-      x-handler: deprecated.purge
-      x-needs: onPrefix(admin)
-      x-traits: [Ordinary]
-      x-values: false
-      description: Needs the right `admin` on all keys with the prefix.
-      parameters:
-        - $ref: '#/components/parameters/Prefix'
-        - $ref: '#/components/parameters/IdempotencyKey'
-        - $ref: '#/components/parameters/RequestId'
-        - $ref: '#/components/parameters/RequestBase'
-        - $ref: '#/components/parameters/ChangeReason'
-      responses:
-        '200':
-          description: Nothing was dropped.
-          headers: *writeHeaders
-          content:
-            application/json:
-              schema: {$ref: '#/components/schemas/Purged'}
-        default: {$ref: '#/components/responses/WriteProblem'}
-
   /v1/touch/{resource}:
     x-constant: RouteTouch
     x-link: true
@@ -3365,7 +3338,6 @@ components:
             cluster level 3 on it takes no lock, and the same value again only resets the time. A
             retry succeeds even if the key is gone by then, with an empty `leaseId`. From level 4
             on, one with `ifRevision` always writes, and gets a new revision and token.
-        adopt: {type: boolean, deprecated: true, description: Has no effect.}
 
     Granted:
       description: The response to an acquire.
@@ -3449,21 +3421,6 @@ components:
               type: integer
               format: int64
               description: Tokens below this one are refused.
-            key: {type: string, deprecated: true, description: Only for a report.}
-            version: {type: integer, format: int64, deprecated: true, description: 1 for a report.}
-            created: {type: boolean, deprecated: true, description: Only for a report.}
-
-    Purged:
-      description: The response to a purge.
-      deprecated: true
-      allOf:
-        - $ref: '#/components/schemas/Receipt'
-        - type: object
-          required: [prefix, count, remaining]
-          properties:
-            prefix: {type: string}
-            count: {type: integer, format: int64, description: Always 0.}
-            remaining: {type: boolean, description: Always false.}
 
     Locks:
       description: A page of locks in order of resource.
@@ -3496,7 +3453,6 @@ components:
         required: {type: boolean, description: Writes need a token even if nobody locks it.}
         waiting: {type: integer, format: int64, description: The length of the queue.}
         key: {type: string, description: The key that is deleted when the lease ends.}
-        issuer: {type: string, deprecated: true, description: Always `internal`.}
 
     LockDetail:
       description: A lock with its tokens, queue and refusals.
@@ -3791,11 +3747,6 @@ components:
               description: >-
                 With `after`, how many entries in the range of this page are no longer kept, whether
                 or not they would have matched. The numbers that a restore skips count, too.
-            oldest:
-              type: integer
-              format: int64
-              deprecated: true
-              description: The lowest `seq` of the log. Later entries may be gone, so use `missed`.
 
     Decision:
       description: A refusal, an event of a lock, or a change by an administrator.
@@ -5036,7 +4987,6 @@ components:
         foundsAlone: {type: boolean, description: The node is one of several members and would found a new cluster if it lost its data.}
         encrypted: {type: boolean, description: Whether the data directory is encrypted. Absent before 0.6.0.}
         encryptedTo: {type: string, description: The public key of the key that opens the data directory. Absent if that is not encrypted.}
-        logStore: {type: string, deprecated: true, description: Always `wal`.}
 
     SettingProblem:
       description: A setting of a node that was given, but may not protect anything.
@@ -5106,7 +5056,6 @@ components:
         history: {type: integer, format: int64}
         maxValue: {type: integer, format: int64}
         maxSize: {type: integer, format: int64}
-        externalTokens: {type: boolean, deprecated: true, description: Always false.}
 
     Limits:
       description: The limits for requests.

@@ -31,9 +31,6 @@ func TestSchemasAgreeWithTypes(t *testing.T) {
 	for _, name := range []string{"Joiner", "Joined", "Hello"} {
 		want[name] = ofCluster[name]
 	}
-	for name, field := range map[string]string{"Settings": "externalTokens", "Decisions": "oldest"} { // nodes of 0.2.0 don't send them
-		want[name][field] = strings.TrimPrefix(want[name][field], "required ")
-	}
 	for name, kind := range want["Restoration"] { // embedded as a pointer, which can be nil
 		want["Restoration"][name] = strings.TrimPrefix(kind, "required ")
 	}
@@ -69,7 +66,7 @@ func TestCodes(t *testing.T) {
 func TestHeaders(t *testing.T) {
 	want := []string{"Allow", "Content-Disposition", "Last-Modified", "Location", "Retry-After", "WWW-Authenticate"} // not in wire
 	inspect(t, "../wire", func(spec *ast.ValueSpec) {
-		if name := spec.Names[0].Name; strings.HasPrefix(name, "Header") && name != "HeaderForwarded" { // deprecated, and in no request
+		if strings.HasPrefix(spec.Names[0].Name, "Header") {
 			want = append(want, strings.Trim(types.ExprString(spec.Values[0]), `"`))
 		}
 	})

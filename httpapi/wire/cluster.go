@@ -101,9 +101,6 @@ type Status struct {
 
 	// Encrypted says whether the data directory is. Nodes before 0.6.0 leave it out.
 	Encrypted *bool `json:"encrypted,omitempty"`
-
-	// Deprecated: LogStore is always wal.
-	LogStore string `json:"logStore,omitempty"`
 }
 
 // Trouble is a lasting condition of a node.
@@ -198,9 +195,6 @@ type Settings struct {
 	History            int64 `json:"history"`
 	MaxValue           int64 `json:"maxValue"` // bytes
 	MaxSize            int64 `json:"maxSize"`  // bytes of the whole store
-
-	// Deprecated: ExternalTokens is always false.
-	ExternalTokens bool `json:"externalTokens"`
 }
 
 // Limits are the limits for requests. Only MaxValueBytes can be changed, with Settings.MaxValue.

@@ -28,7 +28,4 @@ type Decisions struct {
 	Newest    uint64     `json:"newest"`           // seq of the newest entry of the whole log; send it as `after` to poll
 	Missed    uint64     `json:"missed,omitempty"` // with `after`: entries in the range of this page that are no longer kept
 	Read
-
-	// Deprecated: Oldest is the seq of the oldest entry, but later ones may be gone. Use Missed.
-	Oldest uint64 `json:"oldest"`
 }

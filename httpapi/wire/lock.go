@@ -22,9 +22,6 @@ type Acquire struct {
 	IfRevision  *uint64 `json:"ifRevision,omitempty"` // as in TxnOp
 	IfExists    *bool   `json:"ifExists,omitempty"`
 	Replace     bool    `json:"replace,omitempty"` // take the place of a lease that has Replace too
-
-	// Deprecated: Adopt has no effect.
-	Adopt bool `json:"adopt,omitempty"`
 }
 
 // SetValue sets the value of the key. It doesn't copy data, which must not change any more.
@@ -87,13 +84,6 @@ type Changed struct {
 	Token    uint64 `json:"token,omitempty"` // of the lease that ended
 	MaxToken uint64 `json:"maxToken,omitempty"`
 	Receipt
-
-	// Deprecated: Key is only in the answer to a report, and can't be read as a key.
-	Key string `json:"key,omitempty"`
-	// Deprecated: Version is only in the answer to a report, and always 1.
-	Version uint64 `json:"version,omitempty"`
-	// Deprecated: Created is only in the answer to a report. The status 201 says the same.
-	Created *bool `json:"created,omitempty"`
 }
 
 // Lock describes the lock of a resource.
@@ -112,11 +102,6 @@ type Lock struct {
 	Required    bool         `json:"required,omitempty"` // writes need a token even if the resource was never locked
 	Waiting     int          `json:"waiting"`
 	Key         string       `json:"key,omitempty"` // that is deleted when the lease ends
-
-	// Deprecated: Issuer is always internal.
-	Issuer string `json:"issuer,omitempty"`
-	// Deprecated: RequestID is always empty, because others could take over the lock with it.
-	RequestID string `json:"-"`
 }
 
 // LockDetail answers GET /v1/locks/{resource}.
@@ -154,9 +139,6 @@ type Waiter struct {
 	RemainingMs int64  `json:"remainingMs"` // until the wait is over
 	Fence       string `json:"fence"`
 	Node        string `json:"node,omitempty"` // the node that the caller is connected to
-
-	// Deprecated: RequestID is always empty, because others could take over the lock with it.
-	RequestID string `json:"-"`
 }
 
 // Locks is a page of locks in order of resource. It answers GET /v1/locks.

@@ -60,13 +60,6 @@ type Facts struct {
 	Revision uint64 `json:"revision,omitempty"` // of the change; for a refusal, of the store
 	ClockMs  int64  `json:"clockMs,omitempty"`  // of the cluster's own clock
 	At       string `json:"at,omitempty"`
-
-	// Deprecated: Fingerprint is always empty, because it would tell about other keys.
-	Fingerprint string `json:"-"`
-	// Deprecated: Count is always 0.
-	Count uint64 `json:"-"`
-	// Deprecated: Remaining is always false.
-	Remaining bool `json:"-"`
 }
 
 // Violation is a rule of a schema that a value breaks. At and Rule are JSON pointers (RFC
@@ -88,9 +81,6 @@ type Enforcement struct {
 	At       string `json:"at,omitempty"`
 	Revision uint64 `json:"revision"`
 	Cause    string `json:"cause"` // issue, write, revoke, displace or restore
-
-	// Deprecated: RequestID is always empty, because others could take over the lock with it.
-	RequestID string `json:"-"`
 }
 
 // AppliedAt says when a request took effect that was sent again and refused.

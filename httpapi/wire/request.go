@@ -27,7 +27,4 @@ type Fate struct {
 	Current     *uint64 `json:"currentRevision,omitempty"` // of the key when the request was refused
 	RemainingMs int64   `json:"remainingMs,omitempty"`     // until the record may be dropped, or the wait is over
 	Read
-
-	// Deprecated: Fingerprint is always empty, because it would tell about other keys.
-	Fingerprint string `json:"-"`
 }

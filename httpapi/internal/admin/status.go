@@ -23,7 +23,6 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/metrics"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/internal/store"
-	"github.com/fencekv/fencekv/httpapi/internal/view"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/trouble"
 )
@@ -138,7 +137,6 @@ func (h *Health) fullStatus(state *fsm.State) *wire.Status {
 		status.SettingProblems = h.SettingProblems()
 	}
 	addExpiring(status, state)
-	view.AddDeprecatedToStatus(status)
 	return status
 }
 

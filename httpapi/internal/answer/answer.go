@@ -137,7 +137,6 @@ func (a *Sender) RefuseLater(w http.ResponseWriter, c *call.Call, err error) {
 // returns the problem to answer with.
 func (a *Sender) SendDecision(w http.ResponseWriter, c *call.Call, d *fsm.Decision) error {
 	a.ReportLateWrite(c, d)
-	a.Metrics.Decisions.Count(d)
 	if d.IssuedFor != "" { // the state is not asked for after every write, because that slows down the next one
 		state, _ := a.node.Stale()
 		view.HideForeign(d, state, c.Who)
@@ -189,9 +188,7 @@ func (a *Sender) SendDecision(w http.ResponseWriter, c *call.Call, d *fsm.Decisi
 	if d.Op == fsm.KindAcquire || (d.Op == fsm.KindPut || d.Op == fsm.KindReport) && d.Created {
 		status = http.StatusCreated
 	}
-	body := a.decisionBody(c, d)
-	addDeprecatedToReport(header, body, c, d)
-	call.SendJSON(w, call.TypeJSON, status, body)
+	call.SendJSON(w, call.TypeJSON, status, a.decisionBody(c, d))
 	return nil
 }
 

@@ -35,7 +35,6 @@ func (h *Handlers) ListDecisions(w http.ResponseWriter, c *call.Call) error {
 		return err
 	}
 	page := wire.Decisions{Decisions: []wire.Decision{}, Newest: state.NewestEvent(), Read: read}
-	view.AddDeprecatedToDecisions(&page, state)
 	// The page covers the numbers above after, up to and including top.
 	top, kept := page.Newest, uint64(0)
 	if paged {

@@ -143,7 +143,6 @@ func lockOf(state *fsm.State, resource string) wire.Lock {
 		Resource: resource, MaxToken: enforced, EnforcedBy: view.Enforcement(by),
 		Required: state.IsRequired(resource), Waiting: int(state.QueueLength(resource)),
 	}
-	view.AddDeprecatedToLock(&lock)
 	f := state.Fence(resource)
 	if f == nil {
 		return lock

@@ -33,7 +33,6 @@ type Set struct {
 
 	WatchEvents prometheus.Counter
 	LateWrites  prometheus.Counter
-	Decisions   decisionCounter
 	Configs     Configs
 }
 
@@ -83,7 +82,6 @@ func New(cfg *Config, gate *admit.Gate) *Set {
 			Name: "fencekv_late_writes_total", Help: "Writes that were refused because their token was not valid for the key. Only one node counts and logs each.",
 		}),
 	}
-	m.Decisions = newDecisionCounter(m.Registry)
 	m.Configs = newConfigs(m.Registry, gate)
 	// Prometheus sees no increase in a series that begins at 1.
 	for _, info := range wire.Codes() {
@@ -280,22 +278,6 @@ func (c nodeCollector) Collect(to chan<- prometheus.Metric) {
 		to <- prometheus.MustNewConstMetric(backupEncrypted, prometheus.GaugeValue, encrypted)
 		to <- prometheus.MustNewConstMetric(backupFailures, prometheus.CounterValue, float64(b.Failures))
 	}
-}
-
-// decisionCounter counts the decisions that a node answers with.
-type decisionCounter struct{ *prometheus.CounterVec }
-
-func newDecisionCounter(registry *prometheus.Registry) decisionCounter {
-	counter := prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "fencekv_decisions_total",
-		Help: "Deprecated: use fencekv_refusals_total and fencekv_request_duration_seconds. Decisions of the store that this node responded with.",
-	}, []string{"op", "outcome", "code"})
-	registry.MustRegister(counter)
-	return decisionCounter{counter}
-}
-
-func (c decisionCounter) Count(d *fsm.Decision) {
-	c.WithLabelValues(d.Op.String(), d.Outcome.String(), string(d.Code)).Inc()
 }
 
 func prefixDesc(name, help string) *prometheus.Desc {

@@ -43,7 +43,6 @@ type operation struct {
 	Codes   []string `yaml:"x-codes"`
 
 	Summary    string
-	Deprecated bool
 	Parameters []parameter
 	Rest       map[string]any `yaml:",inline"`
 }

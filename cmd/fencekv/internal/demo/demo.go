@@ -26,7 +26,6 @@ const (
 	demoLease   = 3 * time.Second        // of worker A
 	readingTime = 800 * time.Millisecond // between two steps on a terminal
 
-	Prefix    = "demo/"
 	reportOfA = "the report of A"
 	reportOfB = "the report of B"
 )
@@ -49,23 +48,20 @@ schema in that database and drops it. Otherwise it starts a temporary server.`,
 		ValidArgs: []string{"postgres"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return Run(a, cmd, Prefix)
+				return run(a, cmd, false)
 			}
 			if _, err := exec.LookPath("psql"); err != nil {
 				return errors.New("the demo needs psql\nInstall the client of PostgreSQL.")
 			}
-			return run(a, cmd, Prefix, true)
+			return run(a, cmd, true)
 		},
 	}
 }
 
-// Run plays the story with a key under prefix.
-func Run(a *cli.App, cmd *cobra.Command, prefix string) error { return run(a, cmd, prefix, false) }
-
-func run(a *cli.App, cmd *cobra.Command, prefix string, postgres bool) error {
+func run(a *cli.App, cmd *cobra.Command, postgres bool) error {
 	named := cmd.Flag("addr").Changed || a.Env(cli.EnvAddr) != "" // a context sets the variable, too
 	d := &demo{
-		app: a, key: prefix + "report-" + strings.ToLower(rand.Text()[:6]), temporary: !named && !DefaultNodeListens(),
+		app: a, key: "demo/report-" + strings.ToLower(rand.Text()[:6]), temporary: !named && !DefaultNodeListens(),
 		postgres: postgres, story: story{out: a.Stdout, screen: a.ScreenOf(a.Stdout), began: time.Now()},
 	}
 	err := d.run(cmd.Context())

@@ -85,6 +85,9 @@ func (c *serveConfig) loadFile(path string, flags *pflag.FlagSet, given origins)
 		return err
 	}
 	for name, value := range yamlfile.Pairs(settings) {
+		if name.Value == "log-store" || name.Value == "external-tokens" {
+			continue // a file of 0.1.0 must still start its node
+		}
 		if !flags.Changed(name.Value) {
 			given[name.Value] = name.Value + " in the settings file"
 		}

@@ -29,6 +29,17 @@ func TestSettingsAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
+// If this fails, a node doesn't start with the settings file that it had under 0.1.0.
+func TestSettingsOfTheFirstRelease(t *testing.T) {
+	got, err := loadLine(t, "log-store: bolt\nexternal-tokens: true\nhistory: 5\n", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(cluster.SettingsChange{History: set(5)}, got.node.Settings); diff != "" {
+		t.Error(diff)
+	}
+}
+
 // If this fails, lists mean different things for different settings.
 func TestListsInSettings(t *testing.T) {
 	got, err := loadLine(t, "audit-log: '-'\naudit-reads: &both [007, 1.10]\nallow-hosts: *both\n", nil)
