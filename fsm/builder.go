@@ -81,6 +81,9 @@ func (b *Builder) AddLeasedForgetting(f Forgetting) { b.s.leasedForgettings.Set(
 // SetErasedIndex sets State.ErasedIndex.
 func (b *Builder) SetErasedIndex(index uint64) { b.s.erasedIndex = index }
 
+// SetFirstRevision sets State.FirstRevision.
+func (b *Builder) SetFirstRevision(revision uint64) { b.s.first = revision }
+
 // AddSweep adds a sweep to the end of the line. One that counts needs its policy.
 func (b *Builder) AddSweep(sweep Sweep) { b.s.appendSweep(sweep) }
 

@@ -71,6 +71,9 @@ func (b *Batch) addToSum(d *Decision) {
 		e.Int(b.s.hashes.Len())
 		e.Int(b.s.windows.newest())
 	}
+	if b.s.level >= Level7 {
+		e.Uint(b.s.first)
+	}
 	if len(*b.s.issuers) > 0 {
 		e.Uint(uint64(b.s.logins.Len()))
 	}

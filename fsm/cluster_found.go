@@ -49,6 +49,9 @@ func (op *FoundCluster) apply(b *Batch) Decision {
 	if op.Above > max(b.s.revision, b.s.token) {
 		b.s.revision, b.s.token, b.s.horizon = op.Above, op.Above, op.Above
 		b.s.epoch = op.Above / EpochSize
+		if b.s.level >= Level7 {
+			b.s.first = op.Above
+		}
 	}
 	if op.MaxSize > 0 {
 		b.s.settings.MaxSize = op.MaxSize
@@ -62,3 +65,11 @@ func (op *FoundCluster) apply(b *Batch) Decision {
 	}
 	return b.applied(Recorded)
 }
+
+// FirstRevision returns the revision of the empty store with which the history of s begins. It is 0 if
+// that store was founded below Level7.
+func (s *State) FirstRevision() uint64 { return s.first }
+
+// IsForeign reports whether a revision is from before the store began, so that it must come from another
+// store. What the caller has read there says nothing about this one. In every store, 0 is the beginning.
+func (s *State) IsForeign(revision uint64) bool { return revision != 0 && revision < s.first }

@@ -43,10 +43,14 @@ const (
 	// Level6 keeps a request from running again within the window that it was promised (request_promise.go).
 	// A sign-in without the claim for groups takes them from the person's sessions (SignIn.LacksGroups).
 	Level6 = 6
+
+	// Level7 notes where the revisions of a new store begin, so that it knows those of an earlier one (IsForeign).
+	// A backup says whether its cluster was encrypted (snapshot.WriteMarkedBackup).
+	Level7 = 7
 )
 
 // KnownLevel returns the highest level that this build knows.
-func KnownLevel() uint64 { return Level6 }
+func KnownLevel() uint64 { return Level7 }
 
 // Level returns the level of the store. It never falls, not even by a restore.
 func (s *State) Level() uint64 { return s.level }

@@ -197,6 +197,7 @@ func (s *State) Restored(image *State, least uint64, access bool, by Enforcement
 	changes.countKeys(s, image)
 
 	b := NewBuilder(h)
+	b.SetFirstRevision(image.first) // the history is that of the image
 	// The clock of s stays, because the leader continues to count from it. What comes from the
 	// image keeps its age. So a caller can send a request again for as long as when the image
 	// was taken.

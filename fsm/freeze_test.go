@@ -308,9 +308,10 @@ func (w *logWriter) upload(id string, image []byte) {
 
 func (w *logWriter) backup() []byte {
 	var file bytes.Buffer
-	if _, err := snapshot.WriteBackup(&file, w.s); err != nil {
+	if _, err := snapshot.WriteMarkedBackup(&file, w.s); err != nil {
 		w.t.Fatal(err)
 	}
+	w.snapshots = append(w.snapshots, file.Bytes()) // the log has it as the parts of an upload
 	return file.Bytes()
 }
 

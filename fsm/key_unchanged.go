@@ -58,7 +58,7 @@ func validatePrefix(field, prefix string) error {
 }
 
 // checkUnchanged refuses if one of the trees has changed, or if the store can't rule that out. A
-// restore counts as a change of every tree.
+// restore counts as a change of every tree, and so does the replacement of a cluster.
 func (d *draft) checkUnchanged(trees []Unchanged) *Decision {
 	keys := 0
 	for _, u := range trees {
@@ -79,7 +79,7 @@ func (d *draft) checkUnchanged(trees []Unchanged) *Decision {
 			}
 			newest = max(newest, changed(e).Revision)
 		}
-		if newest > u.Since || u.Since > d.s.revision {
+		if newest > u.Since || u.Since > d.s.revision || d.s.IsForeign(u.Since) {
 			refusal := d.refuse(RevisionMismatch)
 			refusal.Key, refusal.Current = u.Prefix, newest
 			return refusal

@@ -21,6 +21,7 @@ type State struct {
 	revision uint64 // of the newest change
 	token    uint64 // newest token issued for any resource
 	epoch    uint64
+	first    uint64       // see FirstRevision
 	floor    uint64       // tokens below are refused everywhere
 	floorSet *Enforcement // the restore that set floor
 

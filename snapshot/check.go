@@ -110,6 +110,10 @@ func (c *checker) checkRecord(k kind, record any) error {
 		err = c.checkHashRun(record)
 	case fsm.Windows:
 		err = c.checkWindows(record)
+	case firstRevision:
+		err = c.checkFirstRevision(record)
+	case encryptedSource:
+		err = c.checkOrder(k, "the only one")
 	case *fsm.Waiter:
 		err = errors.Join(c.checkOrder(k, record.Resource+"\x00"+record.RequestID), c.checkWaiter(record))
 	case *fsm.Member:

@@ -178,6 +178,7 @@ func TestInfo(t *testing.T) {
 	want := snapshot.Info{
 		Format: 1, ClusterID: h.ClusterID, Epoch: h.Epoch, Index: h.Index, Revision: h.Revision, Token: h.Token,
 		ClockMs: h.ClockMs, Counts: state.Counts(), Bytes: int64(file.Len()), Checksum: wrote.Checksum,
+		AccessControl: h.AccessControl,
 	}
 	_, read, readErr := snapshot.Read(bytes.NewReader(file.Bytes()), snapshot.NoLimit)
 	verified, verifyErr := snapshot.Verify(bytes.NewReader(file.Bytes()), snapshot.NoLimit)

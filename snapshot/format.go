@@ -91,6 +91,10 @@ const (
 	kindHashRun
 	kindWindows
 
+	// From format 7 on.
+	kindFirstRevision
+	kindEncryptedSource
+
 	kinds // one more than the highest
 )
 
@@ -107,6 +111,7 @@ var kindNames = [...]string{
 	kindHashKey: "key of request hashes", kindShortWriter: "writer of short request records", kindShortRun: "short request records",
 	kindSignOn: "settings for sign-on", kindPerson: "person",
 	kindHashRun: "hashes of requests", kindWindows: "windows of requests",
+	kindFirstRevision: "first revision", kindEncryptedSource: "mark of an encrypted cluster",
 }
 
 func (k kind) String() string {
@@ -133,7 +138,10 @@ func (k kind) format() uint64 {
 	if k <= kindPerson {
 		return fsm.Level5
 	}
-	return fsm.Level6
+	if k <= kindWindows {
+		return fsm.Level6
+	}
+	return fsm.Level7
 }
 
 // Limits for reading, far above what a State can hold. They keep a damaged length from using up the
@@ -173,12 +181,17 @@ type Info struct {
 	Counts    fsm.Counts
 	Bytes     int64  // of the file
 	Checksum  uint32 // CRC32C over what the file holds, uncompressed
+
+	// How the store was protected.
+	AccessControl   bool
+	EncryptedSource bool // see WriteMarkedBackup
 }
 
-func makeInfo(h fsm.Header, c fsm.Counts, bytes int64, sum uint32) Info {
+func makeInfo(h fsm.Header, c fsm.Counts, records *recordCounts, bytes int64, sum uint32) Info {
 	return Info{
 		Format: int(h.Level), ClusterID: h.ClusterID, Epoch: h.Epoch, Index: h.Index, Revision: h.Revision,
 		Token: h.Token, ClockMs: h.ClockMs, Counts: c, Bytes: bytes, Checksum: sum,
+		AccessControl: h.AccessControl, EncryptedSource: records[kindEncryptedSource] > 0,
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 // Peek reads only the beginning of a file, which says what store it holds and at which revision. The
-// result has no counts, size or checksum, and the file may still be damaged.
+// result has no counts, size, checksum or mark, and the file may still be damaged.
 func Peek(r io.Reader) (Info, error) {
 	const nothing = -1 // the first record after the header exceeds this limit
 	var header fsm.Header
@@ -16,5 +16,5 @@ func Peek(r io.Reader) (Info, error) {
 	if err != nil && !errors.Is(err, ErrTooLarge) {
 		return Info{}, err
 	}
-	return makeInfo(header, fsm.Counts{}, 0, 0), nil
+	return makeInfo(header, fsm.Counts{}, &recordCounts{}, 0, 0), nil
 }

@@ -70,6 +70,8 @@ func Read(r io.Reader, limit int64) (*fsm.State, Info, error) {
 			}
 		case fsm.Windows:
 			builder.SetWindows(record)
+		case firstRevision:
+			builder.SetFirstRevision(uint64(record))
 		case *fsm.Waiter:
 			builder.AddWaiter(record)
 		case *fsm.Member:
@@ -171,7 +173,7 @@ func readFile(file *countingReader, limit int64, intern *interner, begin func(fs
 	if _, err := in.r.ReadByte(); !errors.Is(err, io.EOF) {
 		return Info{}, &CorruptError{Kind: in.kind.String(), Record: in.number, Offset: in.offset, Err: errTrailing}
 	}
-	return makeInfo(in.check.header, fsm.Counts(in.check.state), file.n, in.sum), nil
+	return makeInfo(in.check.header, fsm.Counts(in.check.state), &in.counts, file.n, in.sum), nil
 }
 
 type countingReader struct {
@@ -348,6 +350,10 @@ func (r *reader) decode(fields []byte) error {
 		record = decodeHashRun(d, &r.run)
 	case kindWindows:
 		record = decodeWindows(d)
+	case kindFirstRevision:
+		record = firstRevision(d.Uint())
+	case kindEncryptedSource:
+		record = encryptedSource{}
 	case kindWaiter:
 		record = decodeWaiter(d, r.intern)
 	case kindMember:

@@ -16,14 +16,23 @@ import (
 )
 
 // Write writes s to w, one record at a time. It copies nothing, and the store can continue meanwhile.
-func Write(w io.Writer, s *fsm.State) (Info, error) { return write(w, s, false) }
+func Write(w io.Writer, s *fsm.State) (Info, error) { return write(w, s, contents{}) }
 
 // WriteBackup writes what a restore of s needs. It leaves out the locks, the waiters and the requests
 // of both. Whoever can read a backup could otherwise take over a lock that is still held. Keys that
 // expire are left out too, see State.LeavesOut.
-func WriteBackup(w io.Writer, s *fsm.State) (Info, error) { return write(w, s, true) }
+func WriteBackup(w io.Writer, s *fsm.State) (Info, error) { return write(w, s, contents{backup: true}) }
 
-func write(w io.Writer, s *fsm.State, backup bool) (Info, error) {
+// WriteMarkedBackup is WriteBackup for a node that encrypts its disk. The file says so, and a restore can keep
+// its values off a plain disk. Below format 7 it has no mark, because older builds must read it.
+func WriteMarkedBackup(w io.Writer, s *fsm.State) (Info, error) {
+	return write(w, s, contents{backup: true, marked: s.Level() >= kindEncryptedSource.format()})
+}
+
+// contents says how a file differs from a snapshot.
+type contents struct{ backup, marked bool }
+
+func write(w io.Writer, s *fsm.State, c contents) (Info, error) {
 	file := &countingWriter{w: w}
 	head := append(magic[:len(magic):len(magic)], byte(s.Level()))
 	if _, err := file.Write(head); err != nil {
@@ -34,14 +43,14 @@ func write(w io.Writer, s *fsm.State, backup bool) (Info, error) {
 	if err != nil {
 		return Info{}, fmt.Errorf("begin snapshot frame: %w", err)
 	}
-	out := &writer{w: bufio.NewWriterSize(frame, 256<<10), sum: crc32.Update(0, castagnoli, head), backup: backup}
+	out := &writer{w: bufio.NewWriterSize(frame, 256<<10), sum: crc32.Update(0, castagnoli, head), contents: c}
 	out.writeState(s)
 	out.writeEnd()
 	err = errors.Join(out.err, out.flush(), frame.Close())
 	if err != nil {
 		return Info{}, fmt.Errorf("write snapshot: %w", err)
 	}
-	return makeInfo(s.Header(), fsm.Counts(out.state), file.n, out.sum), nil
+	return makeInfo(s.Header(), fsm.Counts(out.state), &out.counts, file.n, out.sum), nil
 }
 
 type countingWriter struct {
@@ -57,9 +66,9 @@ func (c *countingWriter) Write(b []byte) (int, error) {
 
 // writer writes records. After its first error it does nothing.
 type writer struct {
+	contents
 	w      *bufio.Writer
 	sum    uint32
-	backup bool
 	counts recordCounts
 	state  stateCounts
 	record codec.Encoder // reused
@@ -180,6 +189,7 @@ func (w *writer) writeState(s *fsm.State) {
 	}
 	w.writeHashes(s)
 	w.writeWindows(s.Windows())
+	w.writeSource(s)
 }
 
 func (w *writer) writeRequests(k kind, records iter.Seq[*fsm.Record]) {
