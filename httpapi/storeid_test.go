@@ -29,3 +29,19 @@ func TestRevisionsOfAnotherStore(t *testing.T) {
 	s.do("PUT", "/v1/kv/k", "v", "Request-Id: first", "Request-Base: 5000", other).is(201, wire.Replayed)
 	s.do("PUT", "/v1/kv/k", "v", "Request-Id: third", "Request-Base: 1001", own).is(200, wire.Applied)
 }
+
+// If this fails, a caller without Fence-Store continues in a new cluster, and never learns that the keys of
+// the old one are gone.
+func TestForeignRevisionsWithoutStoreID(t *testing.T) {
+	s := newSite(t)
+	s.node.do(t, &fsm.Raise{Level: fsm.KnownLevel()})
+	s.node.do(t, &fsm.FoundCluster{ClusterID: "c1", Above: 1000})
+	s.do("PUT", "/v1/kv/k", "v").is(201, wire.Applied)
+	for after, want := range map[string]int{"0": 200, "1": 410, "999": 410, "1000": 200, "1001": 200} {
+		equal(t, "status of a watch after "+after, want, s.connect(t.Context(), "/v1/watch?after="+after).StatusCode)
+	}
+	equal(t, "status of a browser's watch", 410, s.connect(t.Context(), "/v1/watch?after=0", "Last-Event-ID: 999").StatusCode)
+	s.do("GET", "/v1/kv?revision=999&after=a", "").fails(wire.CodeCompacted)
+	s.do("GET", "/v1/kv/k?revision=999", "").fails(wire.CodeCompacted)
+	s.do("GET", "/v1/kv?revision=1000", "").is(200, "")
+}

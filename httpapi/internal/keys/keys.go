@@ -241,8 +241,8 @@ func describeLease(state *fsm.State, e *wire.Entry) *wire.Entry {
 	return e
 }
 
-// checkRevision refuses to read at a revision that the store has not reached, or that a
-// restore discarded.
+// checkRevision refuses to read at a revision that the store has not reached, that a
+// restore discarded, or that comes from another store.
 func checkRevision(state *fsm.State, revision uint64) error {
 	switch {
 	case revision > state.Revision():
@@ -252,8 +252,18 @@ func checkRevision(state *fsm.State, revision uint64) error {
 			Code: wire.CodeCompacted, Detail: "a restore discarded the changes around that revision",
 			Facts: wire.Facts{Revision: state.Revision()},
 		}
+	case state.IsForeign(revision):
+		return foreignRevision(state, revision)
 	}
 	return nil
+}
+
+func foreignRevision(state *fsm.State, revision uint64) error {
+	return &problem.Problem{
+		Code:   wire.CodeCompacted,
+		Detail: fmt.Sprintf("this store began at revision %d, so %d comes from another one. Read the keys again", state.FirstRevision(), revision),
+		Facts:  wire.Facts{Revision: state.Revision()},
+	}
 }
 
 // isRestore reports whether a restore has left the store at revision. That is the last number of a lost

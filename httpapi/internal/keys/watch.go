@@ -73,12 +73,16 @@ func (s *Watches) Watch(w http.ResponseWriter, c *call.Call) error {
 	if err := s.catchUp(c.Context()); err != nil {
 		return err
 	}
-	now, err := s.revisionFrom(w, c, after)
+	state, err := s.stateFrom(w, c, after)
 	if err != nil {
 		return err
 	}
+	now := state.Revision()
 	if !given {
 		after = now
+	}
+	if state.IsForeign(after) {
+		return foreignRevision(state, after)
 	}
 	end, err := s.Gate.StartScan(c.Context(), c.Who.Principal) // to read old changes
 	if err != nil {
@@ -113,18 +117,18 @@ func lastSeen(c *call.Call) (after uint64, given bool, err error) {
 	return c.QueryNumber("after")
 }
 
-// revisionFrom returns the revision of the store. If it is below least, it waits a moment.
-func (s *Watches) revisionFrom(w http.ResponseWriter, c *call.Call, least uint64) (uint64, error) {
+// stateFrom returns the state of the store. If its revision is below least, it waits a moment.
+func (s *Watches) stateFrom(w http.ResponseWriter, c *call.Call, least uint64) (*fsm.State, error) {
 	for deadline := time.Now().Add(catchUpTime); ; {
 		state, _, err := s.States.Read(w, c)
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
 		if state.Revision() >= least || time.Now().After(deadline) {
-			return state.Revision(), nil
+			return state, nil
 		}
 		if err := admit.Sleep(c.Context(), 20*time.Millisecond); err != nil {
-			return 0, err
+			return nil, err
 		}
 	}
 }
