@@ -40,11 +40,14 @@ func TestClientsThatOfferAnUpgrade(t *testing.T) {
 	}
 }
 
+// shippedFiles has each program's configuration in deploy.
+var shippedFiles = map[string]string{"nginx": "nginx/fencekv.conf", "haproxy": "haproxy/haproxy.cfg"}
+
 // If this fails, somebody who copies a configuration from deploy can't use a part of the API through it, or
 // loses the service with one node.
 func TestShippedProxies(t *testing.T) {
 	t.Parallel()
-	for program, file := range map[string]string{"nginx": "nginx/fencekv.conf", "haproxy": "haproxy/haproxy.cfg"} {
+	for program, file := range shippedFiles {
 		t.Run(program, func(t *testing.T) {
 			t.Parallel()
 			p := startShipped(t, program, "../../deploy/"+file)
