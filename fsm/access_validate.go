@@ -113,7 +113,7 @@ func validateGrant(name string, g Grant) error {
 		return invalid("rights", "of %s on %q contain rollout, which is about a tree: end the prefix with a slash", name, g.Prefix)
 	}
 	if strings.HasPrefix(g.Prefix, "_") {
-		return invalid("prefix", "%q begins with an underscore: such keys need a grant on the empty prefix, or on the tree that a schema is for", g.Prefix)
+		return invalid("prefix", "%q begins with an underscore: such keys need a grant on the whole store, or on the tree that a schema is for", g.Prefix)
 	}
 	return validateResource("prefix", g.Prefix)
 }

@@ -74,9 +74,12 @@ file as one transaction, rolls it out to your services, and can undo it.`,
 				return err
 			}
 			cli.QueueMessages(a, cmd)
-			err := a.CompleteFlags(cmd)
+			err := cli.CheckEmptyFlags(a, cmd)
 			if err == nil {
-				cli.WarnOfEmptyFlags(a, cmd)
+				err = a.CompleteFlags(cmd)
+			}
+			if err == nil {
+				cli.WarnOfEmptyCA(a, cmd)
 				err = cli.GuardProduction(a, cmd)
 			}
 			if err != nil && slices.Contains([]string{"lock", "exec", "register"}, cmd.Name()) {
@@ -92,7 +95,7 @@ file as one transaction, rolls it out to your services, and can undo it.`,
 	f.StringVar(&a.Flags.AuthTokenFile, "auth-token-file", "", "`file` with your credential; or "+cli.EnvAuthToken)
 	for _, s := range a.Flags.Login.Sources() {
 		f.StringVar(s.Value, s.Flag, "", s.Usage+"; or "+s.Env)
-		cli.Protects(f, s.Flag, "the command uses another credential, or none")
+		cli.Protects(f, s.Flag, "the command would use another credential, or none")
 	}
 	f.StringVar(&a.Flags.Tls.CA, "cacert", "", "`file` with the CA certificates to trust for https; or "+cli.EnvCACert)
 	f.StringVar(&a.Flags.Tls.Cert, "cert", "", "`file` with your client certificate; or "+cli.EnvCert)
@@ -101,9 +104,10 @@ file as one transaction, rolls it out to your services, and can undo it.`,
 	f.DurationVar(&a.Flags.Timeout, "timeout", 10*time.Second, "give up after this time, including retries")
 	f.BoolVar(&a.Flags.Curl, "curl", false, "also print the request as a curl command on stderr, without credentials")
 	f.BoolVarP(&a.Flags.Yes, "yes", "y", false, "go ahead without asking")
-	cli.Protects(f, "auth-token-file", "the command uses another credential, or none")
-	cli.Protects(f, "cacert", "the system's CAs count, and an address without https:// may get no TLS")
-	cli.Protects(f, "cert", "the command shows no client certificate")
+	cli.Protects(f, "auth-token-file", "the command would use another credential, or none")
+	cli.Protects(f, "cacert", "the system's CAs would count, and an address without https:// might get no TLS")
+	cli.Protects(f, "cert", "the command would show no client certificate")
+	cli.Protects(f, "key", "the command would show no client certificate")
 	forms := cobra.FixedCompletions([]string{cli.AsTable, cli.AsJSON, cli.AsRaw}, cobra.ShellCompDirectiveNoFileComp)
 	if err := errors.Join(root.RegisterFlagCompletionFunc("output", forms), root.RegisterFlagCompletionFunc("context", contexts.Names(a))); err != nil {
 		panic(err) // the flags are defined above

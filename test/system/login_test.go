@@ -159,7 +159,7 @@ admin doctor -o json | grep 'logins are refused.*none of its keys'
 
 fencekv tls init tls --node n1=127.0.0.1
 yes -- "$(cat tls/ca.pem)" | head -n 5000 >bundle
-admin access issuer set k8s $url --audience fencekv --ca bundle 2>warnings
+admin access issuer set k8s $url --audience fencekv --keys none --ca bundle 2>warnings
 grep fetch warnings && exit 1
 fencekv access whoami --login-token-file token
 pause

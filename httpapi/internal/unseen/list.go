@@ -1,6 +1,7 @@
 package unseen
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -49,7 +50,7 @@ func (f follower) describe(state *fsm.State) wire.UnseenConsumer {
 		c.Advice = fmt.Sprintf("If this is a service, give it its own principal, with the rollout right on %q. This needs the access right.", folderOf(f.home))
 	} else {
 		c.Advice = "If this is a service, somebody with the access right can let it report:"
-		c.Command = shell.Command("fencekv access grant %s %s rollout", f.principal, folderOf(f.home))
+		c.Command = shell.Command("fencekv access grant %s %s rollout", f.principal, cmp.Or(folderOf(f.home), "/"))
 	}
 	return c
 }

@@ -59,7 +59,7 @@ fencekv ready --timeout 1m
 grant web shop/ read,rollout
 grant dev shop/ read,write,lock
 grant ci shop/ read,write,lock,rollout
-grant prometheus '' metrics
+grant prometheus / metrics
 fencekv policy set shop/ --max-bytes 64KiB --max-keys 10 --retention 30d
 
 sed 's/for: .*/for: 0s/' "$tree/deploy/prometheus/alerts.yaml" >alerts.yaml

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,12 +61,12 @@ give it rights on a prefix. Its secrets or certificates prove who it is.
 
   app/bill/   everything under app/bill/
   app/bill    only the key app/bill
-  ''          the whole store
+  /           the whole store
 
 You can grant read, write, lock, admin and rollout on any prefix. A service
 needs rollout to report whether a change works, and a pipeline needs it for
 apply --rollout. The rights backup, restore, members, metrics, access and audit
-exist only on ''.
+exist only on /.
 
 Most of these commands need the access right. The audit right is enough for
 those that change nothing. On the machine of a node, --data needs neither.`,
@@ -74,6 +75,7 @@ those that change nothing. On the machine of a node, --data needs neither.`,
 		Args: cobra.NoArgs,
 	}
 	cmd.PersistentFlags().StringVar(&a.data, "data", "", "ask the node with this data `directory` over its admin socket, without a credential")
+	cli.Protects(cmd.PersistentFlags(), "data", "the command would ask another node, over the network")
 	cmd.AddCommand(
 		accessListCommand(a), accessShowCommand(a), accessWhoamiCommand(a), accessCanCommand(a),
 		accessGrantCommand(a), accessUngrantCommand(a), accessApplyCommand(a),
@@ -145,7 +147,7 @@ func accessSheet(now *accessNow) term.Sheet {
 		}
 		for _, g := range grants {
 			s.Rows = append(s.Rows, []string{
-				p.Name, shownPrefix(g.Prefix), shortRights(g), term.Number(len(now.secretsOf(p.Name))), stateOf(&p),
+				p.Name, cmp.Or(g.Prefix, wholeStore), shortRights(g), term.Number(len(now.secretsOf(p.Name))), stateOf(&p),
 			})
 		}
 	}
@@ -389,10 +391,17 @@ func place(prefix string) string {
 	return "the key " + term.Printable(prefix)
 }
 
-// shownPrefix returns a prefix as people type it in a shell.
-func shownPrefix(prefix string) string {
-	if prefix == "" {
-		return "''"
+// The empty prefix is the whole store. On the command line that takes a slash, because a shell makes an empty
+// argument of any variable that is not set.
+const (
+	wholeStore       = "/"
+	wholeStoreInFile = "''"
+)
+
+// parsePrefix returns the prefix that an argument stands for.
+func parsePrefix(arg string) string {
+	if arg == wholeStore {
+		return ""
 	}
-	return prefix
+	return arg
 }

@@ -171,14 +171,16 @@ func (a *accessApp) explainGrants(principals []wire.Principal, changes []tree.Ch
 			case g.Prefix == "":
 				cli.Notef(a.App, "The grant of %s on '' covers the whole store\n", term.Printable(p.Name))
 			default:
-				a.warnOfPrefix(g.Prefix)
+				a.warnOfPrefix(g.Prefix, wholeStoreInFile)
 			}
 		}
 	}
 }
 
 // grantKey names a grant in an accessTree.
-func grantKey(principal string, g wire.Grant) string { return principal + " " + shownPrefix(g.Prefix) }
+func grantKey(principal string, g wire.Grant) string {
+	return principal + " " + cmp.Or(g.Prefix, wholeStoreInFile)
+}
 
 func showAccessPlan(a *cli.App, changes []tree.Change) error {
 	return plans.ShowChanges(a, "", changes, accessDiff(a.ScreenOf(a.Stdout), changes))
@@ -230,7 +232,7 @@ func (a *accessApp) loadAccess(path string) (*accessFile, error) {
 		names[p.Name] = true
 		var grants []wire.Grant
 		for _, g := range p.Grants {
-			rights, err := parseRights(strings.Join(g.Rights, ","), g.Prefix)
+			rights, err := parseRights(strings.Join(g.Rights, ","), g.Prefix, wholeStoreInFile)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %s on %q: %w", path, p.Name, g.Prefix, err)
 			}

@@ -62,7 +62,7 @@ func parseNeed(right string, key []string) (need fsm.Need, err error) {
 	if need.Right = fsm.ParseRight(right); need.Right == 0 || strings.Contains(right, ",") {
 		return need, fmt.Errorf("%q is no right\nUse one of %s", right, rightsFor(""))
 	}
-	if len(key) == 0 || key[0] == "" || need.Right&rightsFor(key[0]) == 0 { // some rights are about the whole store
+	if len(key) == 0 || parsePrefix(key[0]) == "" || need.Right&rightsFor(key[0]) == 0 { // some rights are about the whole store
 		return need, nil
 	}
 	if problem := fsm.ResourceProblem(key[0]); problem != "" {

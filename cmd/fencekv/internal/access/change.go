@@ -65,17 +65,20 @@ rights that it has. Separate RIGHTS with commas. "all" means every right for the
 prefix except rollout. A principal that was revoked is enabled again.
 
 A prefix that ends in a slash covers everything under it. Any other covers only
-the key or lock with that name.`,
+the key or lock with that name. The prefix / is the whole store.`,
 		Example: `  fencekv access grant bill app/bill/ read,write,lock
   fencekv access grant web app/web/ read,rollout
-  fencekv access grant backup '' backup`,
+  fencekv access grant backup / backup`,
 		Args:              cobra.ExactArgs(3),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			name, prefix := args[0], args[1]
-			rights, err := parseRights(args[2], prefix)
+			name, prefix := args[0], parsePrefix(args[1])
+			rights, err := parseRights(args[2], prefix, wholeStore)
 			if err != nil {
 				return err
+			}
+			if onKeys := rights & rightsFor("any/"); args[1] == "" && onKeys != 0 {
+				return fmt.Errorf("the prefix is empty, so %s would get %s on every key\nName a prefix such as app/. For the whole store, write /", term.Printable(name), onKeys)
 			}
 			var p wire.Principal
 			var before string // what the principal was, if it has no secret yet
@@ -94,7 +97,7 @@ the key or lock with that name.`,
 			if err != nil {
 				return err
 			}
-			a.warnOfPrefix(prefix)
+			a.warnOfPrefix(prefix, wholeStore)
 			if before != "" && name != fsm.Anonymous {
 				a.adviseSecret(name, before)
 			}
@@ -114,7 +117,8 @@ func (a *accessApp) adviseSecret(name, state string) {
 }
 
 // warnOfPrefix warns about a grant that covers less than most people mean: a single key, or a name with a *.
-func (a *accessApp) warnOfPrefix(prefix string) {
+// Whole is how the user writes the whole store.
+func (a *accessApp) warnOfPrefix(prefix, whole string) {
 	if strings.Contains(strings.TrimRight(prefix, "*"), "*") {
 		cli.Notef(a.App, "The * in %s is no wildcard, so the grant covers only names with a * there. Grant the rights on each prefix\n", term.Printable(prefix))
 		return
@@ -124,7 +128,7 @@ func (a *accessApp) warnOfPrefix(prefix string) {
 	}
 	if strings.HasSuffix(prefix, "*") {
 		tree := prefix[:strings.LastIndexByte(prefix, '/')+1]
-		cli.Notef(a.App, "The * in %s is no wildcard. For %s, grant the rights on %s\n", term.Printable(prefix), place(tree), shownPrefix(tree))
+		cli.Notef(a.App, "The * in %s is no wildcard. For %s, grant the rights on %s\n", term.Printable(prefix), place(tree), cmp.Or(tree, whole))
 		return
 	}
 	cli.Notef(a.App, "The grant on %[1]s does not cover what is under %[1]s/. For that, grant the rights on %[1]s/\n", term.Printable(prefix))
@@ -138,10 +142,10 @@ func accessUngrantCommand(a *accessApp) *cobra.Command {
 		Args:              cobra.RangeArgs(2, 3),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			name, prefix, rights := args[0], args[1], rightsFor("")
+			name, prefix, rights := args[0], parsePrefix(args[1]), rightsFor("")
 			if len(args) == 3 {
 				var err error
-				if rights, err = parseRights(args[2], prefix); err != nil {
+				if rights, err = parseRights(args[2], prefix, wholeStore); err != nil {
 					return err
 				}
 				if args[2] == "all" {
@@ -266,10 +270,11 @@ new grant.`,
 	return cmd
 }
 
-// parseRights parses rights on a prefix. One of them may be "all", see allRightsOn.
-func parseRights(text, prefix string) (fsm.Right, error) {
+// parseRights parses rights on a prefix. One of them may be "all", see allRightsOn. Whole is how the user
+// writes the whole store.
+func parseRights(text, prefix, whole string) (fsm.Right, error) {
 	if key := strings.TrimLeft(prefix, "/"); key != prefix {
-		return 0, fmt.Errorf("keys don't begin with a slash\nWrite %s instead of %s", shownPrefix(key), term.Printable(prefix))
+		return 0, fmt.Errorf("keys don't begin with a slash\nWrite %s instead of %s", cmp.Or(key, whole), term.Printable(prefix))
 	}
 	possible := rightsFor(prefix)
 	names := strings.Split(text, ",")
@@ -281,7 +286,7 @@ func parseRights(text, prefix string) (fsm.Right, error) {
 		return 0, fmt.Errorf("rights %q: use all, or some of %s, with commas between", text, possible)
 	}
 	if rest := rights &^ possible; rest != 0 {
-		return 0, fmt.Errorf("%s is about the whole store\nGrant it on the empty prefix: ''", rest)
+		return 0, fmt.Errorf("%s is about the whole store\nGrant it on the prefix %s", rest, whole)
 	}
 	return rights, nil
 }

@@ -44,17 +44,17 @@ func issuerSetCommand(a *accessApp) *cobra.Command {
 	var signOn signOnSettings
 	cmd := &cobra.Command{
 		Use:   "set ISSUER URL --audience TEXT",
-		Short: "Register an issuer of tokens, or replace its settings",
-		Long: `Register an issuer of tokens under the name ISSUER, or replace its settings.
-Its mappings stay, and so does --max-ttl unless you give it. Repeat --ca and
---keys, or they go. If the URL or the audience changes, its logins end.
+		Short: "Register an issuer of tokens, or change its settings",
+		Long: `Register an issuer of tokens under the name ISSUER, or change its settings.
+Whatever you leave out stays, and so do its mappings. To remove --ca or --keys,
+set it to none. If the URL or the audience changes, its logins end.
 
 URL must be exactly the claim iss of its tokens. Nodes fetch its keys from
 there by OpenID Connect Discovery, unless you give them with --keys.
 
 With --return-url, the issuer is only for people. The audience is then the
 client's ID, and --max-ttl the length of a session, which is otherwise an hour.
-The settings for people stay unless you give them. A list is replaced whole.`,
+A list is replaced whole.`,
 		Example: `  fencekv access issuer set k8s https://kubernetes.default.svc.cluster.local \
     --audience fencekv --keys keys.json`,
 		Args:              cobra.ExactArgs(2),
@@ -74,12 +74,15 @@ The settings for people stay unless you give them. A list is replaced whole.`,
 			if err != nil {
 				return err
 			}
-			issuer := wire.Issuer{Name: args[0], URL: args[1], Audience: audience, CA: ca, Keys: keys}
+			issuer := wire.Issuer{Name: args[0], URL: args[1], Audience: audience}
 			var old wire.Issuer
 			var warnings []string
 			err = a.changeAccess(cmd.Context(), func(now *accessNow) (*wire.AccessChange, error) {
 				old, _ = now.issuer(issuer.Name)
 				issuer.Mappings, issuer.MaxTTLMs = old.Mappings, old.MaxTTLMs
+				if issuer.CA, issuer.Keys, err = keepTrust(old, ca, keys); err != nil {
+					return nil, err
+				}
 				settings, err := signOn.over(cmd, old.SignOn)
 				if err != nil {
 					return nil, err
@@ -97,6 +100,9 @@ The settings for people stay unless you give them. A list is replaced whole.`,
 			}
 			if old.Name != "" {
 				a.noteReplaced(old, issuer)
+			}
+			if keys == nil && issuer.Keys != "" {
+				warnings = append(warnings, issuer.Name+" keeps the keys that it was given. To let the nodes fetch its keys instead, add --keys none")
 			}
 			if signOn.NameClaim == "email" {
 				warnings = append(warnings, "The claim email names only people whose address the provider marks as verified. Entra ID does not")
@@ -121,14 +127,28 @@ The settings for people stay unless you give them. A list is replaced whole.`,
 	return cmd
 }
 
+// keepTrust returns the CA and the keys of an issuer after a change. Those that are nil stay as in old.
+func keepTrust(old wire.Issuer, ca, keys *string) (nextCA, nextKeys string, err error) {
+	nextCA, nextKeys = old.CA, old.Keys
+	if keys != nil {
+		nextKeys = *keys
+	}
+	if nextKeys != "" {
+		nextCA = "" // it is only for fetching keys
+	}
+	if ca != nil {
+		nextCA = *ca
+	}
+	if keys == nil && nextKeys != "" && nextCA != "" {
+		return "", "", fmt.Errorf("%s was given its keys, so it needs no --ca\nTo let the nodes fetch its keys instead, add --keys none", old.Name)
+	}
+	return nextCA, nextKeys, nil
+}
+
 // noteReplaced prints the settings of an issuer that have gone and come.
 func (a *accessApp) noteReplaced(old, next wire.Issuer) {
 	changes := tree.Compare(issuerTree([]wire.Issuer{old}), issuerTree([]wire.Issuer{next}), true)
 	fmt.Fprint(a.Stderr, accessDiff(a.ScreenOf(a.Stderr), changes).String())
-	if old.CA+old.Keys != "" && next.CA+next.Keys == "" {
-		flag := cmp.Or(term.Mark(old.CA != "", "--ca"), "--keys")
-		cli.Notef(a.App, "warning: %s has lost its %s. To keep that, repeat the command with it\n", next.Name, flag)
-	}
 	if old.SignOn == nil || next.SignOn == nil {
 		return
 	}
@@ -171,19 +191,23 @@ func maxTTLOf(i wire.Issuer) string {
 	return term.Mark(i.MaxTTLMs != 0, (time.Duration(i.MaxTTLMs) * time.Millisecond).String())
 }
 
-// readIssuerFile refuses an empty file, which would stand for another source of trust.
-func readIssuerFile(a *accessApp, cmd *cobra.Command, flag, path string, most int) (string, error) {
+// readIssuerFile returns nil if the flag is not given, and an empty text for none. It refuses an empty file, which
+// would stand for another source of trust.
+func readIssuerFile(a *accessApp, cmd *cobra.Command, flag, path string, most int) (*string, error) {
 	if !cmd.Flag(flag).Changed {
-		return "", nil
+		return nil, nil
+	}
+	if path == cli.None {
+		return new(""), nil
 	}
 	name, text, err := textfile.ReadArg(path, a.Stdin, most)
 	if err == nil && strings.TrimSpace(string(text)) == "" {
 		err = fmt.Errorf("%s is empty", name)
 	}
 	if err != nil {
-		return "", fmt.Errorf("--%s: %w", flag, err)
+		return nil, fmt.Errorf("--%s: %w", flag, err)
 	}
-	return string(text), nil
+	return new(string(text)), nil
 }
 
 func issuerMapCommand(a *accessApp) *cobra.Command {

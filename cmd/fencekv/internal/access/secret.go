@@ -107,13 +107,17 @@ func accessNewSecretCommand(a *accessApp) *cobra.Command {
 		Use:   "new-secret FILE",
 		Short: "Make the first secret of admin before there is a cluster",
 		Long: `Make the first secret of admin before there is a cluster, and write it to FILE.
-No node is asked. Start all nodes of the new cluster with:
+FILE must not exist. No node is asked. Start all nodes of the new cluster with:
 
   fencekv serve --admin-secret-file FILE`,
 		Example:           "  fencekv access new-secret admin.secret",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteFiles),
 		RunE: func(_ *cobra.Command, args []string) error {
+			if old, err := os.Stat(args[0]); err == nil && old.Size() > 0 { // an empty file may come from mktemp
+				return fmt.Errorf("%s already exists, and may be the only secret of a cluster\n"+
+					"Choose another name, or delete it. A cluster that exists gets a new secret with fencekv access reset-admin", term.Printable(args[0]))
+			}
 			secret := wire.NewSecret()
 			if err := a.writeSecret(args[0], secret, func() error { return nil }); err != nil {
 				return err
@@ -271,7 +275,7 @@ encrypted, that needs a FILE elsewhere.`,
 	done := "Access control is on. Requests without a credential are refused\n"
 	if !on {
 		const effect = `On a node that listens on loopback, everybody may do everything but change that.
-A node that listens on a network refuses all clients, unless it runs with
+A node on a network or behind a proxy refuses all clients, unless it runs with
 --insecure-allow-plaintext. To let them in again, run fencekv access enable.`
 		cmd.Use, cmd.Short, cmd.Long = "disable --data DIR", "Switch access control off", "Switch access control off.\n\n"+effect
 		cmd.Example = "  fencekv access disable --data /var/lib/fencekv"

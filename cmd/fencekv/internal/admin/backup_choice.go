@@ -35,7 +35,7 @@ type backupChoice struct {
 
 func (c *backupChoice) define(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&c.cluster, "cluster", "", "accept only backups of the cluster whose ID begins with `ID`")
-	cli.Protects(cmd.Flags(), "cluster", "the backup of any cluster is accepted")
+	cli.Protects(cmd.Flags(), "cluster", "the backup of any cluster would be accepted")
 	c.keyFile.Define(cmd, "an encrypted backup")
 	cmd.PreRunE = func(*cobra.Command, []string) (err error) {
 		c.keys, err = c.keyFile.Read(c.app)

@@ -37,7 +37,7 @@ func (k *KeyFile) Set(path string) error {
 // Read returns the keys in the file that the flag or its variable names, or nil if neither is set.
 func (k KeyFile) Read(a *App) (*keyfile.Keys, error) {
 	path := cmp.Or(string(k), a.Env(envKeyFile))
-	if path == "" {
+	if path == "" || path == None {
 		return nil, nil
 	}
 	return keyfile.Read(a.ExpandHome(path))

@@ -117,8 +117,8 @@ signals, turns and --cache.`,
 	cmd.Flags().DurationVar(&cfg.checkTimeout, "check-timeout", time.Minute, "time that --check has to succeed")
 	cmd.Flags().StringVar(&cfg.readyAddress, "ready-listen", "", "with --watch, serve /readyz at this `address`, such as :8081, and drain before each restart")
 	cmd.Flags().DurationVar(&cfg.drainTime, "drain", 10*time.Second, "with --ready-listen, time for a load balancer to notice that /readyz fails, or passes again")
-	cli.Protects(cmd.Flags(), "check", "nothing checks whether a restarted command works")
-	cli.Protects(cmd.Flags(), "exclude", "it leaves out no key")
+	cli.WarnsIfEmpty(cmd.Flags(), "check", "nothing checks whether a restarted command works")
+	cli.WarnsIfEmpty(cmd.Flags(), "exclude", "it leaves out no key")
 	cmd.MarkFlagsMutuallyExclusive("pristine", "keep-credential")
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return cli.ExitWith(a, proc.ExitFailed, help.FlagError(cmd, err))

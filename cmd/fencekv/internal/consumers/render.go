@@ -107,7 +107,7 @@ See docs/configure/exec-render.md for health checks, turns and --cache.`,
 	cfg.mode.Define(cmd)
 	cmd.Flags().BoolVar(&cfg.keepNewline, "keep-newline", false, "keep the line ends and the byte order mark of the templates")
 	cmd.Flags().StringVar(&cfg.check, "check", "", "`command` that checks the new file $1, and fails if it must not be used")
-	cli.Protects(cmd.Flags(), "check", "no command checks the new file")
+	cli.WarnsIfEmpty(cmd.Flags(), "check", "no command checks the new file")
 	cmd.Flags().StringVar(&cfg.exec, "exec", "", "`command` to run after a file was replaced")
 	cmd.Flags().DurationVar(&cfg.checkTimeout, "check-timeout", time.Minute, "stop --check after this time; 0 for no limit")
 	cmd.Flags().DurationVar(&cfg.execTimeout, "exec-timeout", 5*time.Minute, "stop --exec after this time; 0 for no limit")

@@ -60,7 +60,8 @@ context is used, neither its credential nor its question.`,
 	set := change("set NAME", "Create or change a context",
 		"set prod --addr https://kv1:8700 --production \\\n    --cacert ca.pem --auth-token-file kim.secret", setContext)
 	set.Long = `Create or change a context. It keeps --addr, --auth-token-file or a flag for a
-login, --cacert, --cert and --key. Whatever you leave out stays as it is.`
+login, --cacert, --cert and --key. Whatever you leave out stays as it is. To
+remove one of these, set it to none.`
 	set.Flags().Bool("production", false, "ask before every command that writes")
 	cmd.AddCommand(set,
 		change("use NAME", "Make a context the current one", "use prod", func(_ *cobra.Command, file *cli.ContextFile, name string) error {

@@ -125,6 +125,7 @@ or a file failed, 126 the command cannot run, 127 no such command.`,
 	f := cmd.Flags()
 	f.IntVar(&cfg.Nodes, "nodes", 3, "number of nodes, 1 to 9")
 	f.StringVar(&cfg.Data, "data", "", "`directory` to keep the data in (default: a temporary one, removed at the end)")
+	cli.Protects(f, "data", "the data would be removed at the end")
 	f.IntVar(&cfg.Port, "port", 8700, "HTTP port of the first node; each further node adds 10; 0 chooses free ports")
 	f.StringArrayVar(&cfg.Loads, "load", nil, "first write a target or `FILE=PREFIX/` as fencekv apply does; repeatable, and later ones win")
 	return cmd

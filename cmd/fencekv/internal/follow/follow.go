@@ -51,7 +51,7 @@ func (f *ConsumerFlags) Define(cmd *cobra.Command) {
 	flags.BoolVar(&f.Watch, "watch", false, "keep running, and react to every change")
 	flags.StringVar(&f.wait, "wait", "2s:10s", "`MIN:MAX`: react after MIN without a change, or at the latest MAX after the first change")
 	flags.StringVar(&f.Cache, "cache", "", "save the values in `FILE`, and start from it if the current ones can't be read")
-	cli.Protects(flags, "cache", "a start without the cluster has no saved values")
+	cli.WarnsIfEmpty(flags, "cache", "a start without the cluster has no saved values")
 	flags.BoolVar(&f.strictCache, "strict-cache", false, "refuse a cache that was written for other endpoints")
 	flags.IntVar(&f.MaxParallel, "max-parallel", 1, "with --watch, the `number` of instances that may apply a change at the same time; 0 for all")
 	flags.StringVar(&f.name, "name", "", "with --watch, the `name` of this instance in fencekv rollout status (default: program, host and process)")

@@ -30,7 +30,7 @@ type healthFlags struct {
 func (h *healthFlags) define(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar((*string)(&h.target), "health", "", "with --watch, check this `URL` or command every 5s, and tell rollouts if it keeps failing")
-	cli.Protects(flags, "health", "rollouts don't notice a program that runs but doesn't work")
+	cli.Protects(flags, "health", "rollouts would miss a program that runs but doesn't work")
 	flags.DurationVar(&h.within, "healthy-within", time.Minute, "time that --health has for its first pass after a start or a change")
 }
 

@@ -52,7 +52,7 @@ type Flags struct {
 func (r *Flags) DefineCheck(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&r.check, "check", "", "with --rollout, a `command` that must succeed once all are healthy, and every 5s of --bake")
-	cli.Protects(flags, "check", "no command checks the rollout")
+	cli.Protects(flags, "check", "no command would check the rollout")
 }
 
 // Define adds the StrategyFlags, TakeOverFlag and UnattendedFlag to cmd.
