@@ -60,6 +60,10 @@ type Config struct {
 	// node calls it each time before it tries to found the store. Default: access control is off.
 	FirstAccess func() (fsm.ChangeAccess, error)
 
+	// CheckStored may refuse the start of a member, before its log and snapshots change. It gets their state,
+	// with the entries that may not be committed. That costs a second replay. It may be nil.
+	CheckStored func(*fsm.State) error
+
 	RTT              time.Duration // unit of Raft's timeouts: heartbeat and election 50, lease 25
 	SnapshotEntries  uint64        // least number of log entries between snapshots
 	SnapshotInterval time.Duration // how often to see whether a snapshot is due

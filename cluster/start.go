@@ -241,6 +241,9 @@ func (c *Config) openParts() (err error) {
 		if c.Stores, err = storage.Open(storage.Config{Dir: c.Dir, Logger: c.Logger.Named("stores"), Keys: c.Identity.keys}); err != nil {
 			return err
 		}
+		if err := c.checkStored(); err != nil {
+			return err
+		}
 		// The lock of the stores says that no other process is using these files.
 		if err := removeUnfinished(c.Dir); err != nil {
 			return err
@@ -256,6 +259,17 @@ func (c *Config) openParts() (err error) {
 		})
 	}
 	return err
+}
+
+func (c *Config) checkStored() error {
+	if c.CheckStored == nil || c.Identity.ClusterID == "" {
+		return nil
+	}
+	stored, err := replay(c.Stores)
+	if err != nil {
+		return nil // there is no state yet, or the start explains the damage
+	}
+	return c.CheckStored(stored.state)
 }
 
 func (c *Config) closeParts() (err error) {

@@ -376,8 +376,9 @@ groups:
         expr: |
           increase(fencekv_log_lines_dropped_total[10m]) > 0
           or increase(fencekv_audit_lines_dropped_total[10m]) > 0
+          or fencekv_troubles{kind="audit-log"} > 0
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has dropped lines of its log or audit log."
+          summary: "{{ $labels.instance }} can't write all lines of its log or audit log."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvLogLinesDropped.md

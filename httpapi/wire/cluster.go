@@ -111,8 +111,7 @@ type Trouble struct {
 	AgeMs   int64  `json:"ageMs"`
 }
 
-// SettingProblem is a setting of a node that was given, but may not protect anything. That can be on purpose,
-// so it is no Trouble.
+// SettingProblem is a setting of a node that was given, but may not protect anything.
 type SettingProblem struct {
 	Setting string `json:"setting"` // such as encryption-key-file
 	Problem string `json:"problem"` // such as SettingEmpty
@@ -123,7 +122,7 @@ type SettingProblem struct {
 // The values of SettingProblem.Problem.
 const (
 	SettingEmpty  = "empty"
-	SettingQuoted = "quoted" // a path begins or ends with a quote or a space
+	SettingQuoted = "quoted" // a path or a prefix has quotes or spaces that a shell would have removed
 	SettingNoKey  = "no-key" // an audited prefix covers none
 )
 

@@ -3,9 +3,6 @@ package server
 import (
 	"fmt"
 	"slices"
-	"strings"
-	"time"
-	"unicode"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
@@ -24,8 +21,6 @@ var (
 
 // protections tells the status, the metrics and the log which protections are on, and which settings ask for
 // one in vain.
-//
-// Such a setting is no trouble, because it may be on purpose, and every release's doctor warns of troubles.
 type protections struct {
 	node    *cluster.Node
 	options *Options
@@ -60,54 +55,16 @@ func coversKey(state *fsm.State, prefix string) bool {
 }
 
 func noKeyProblem(prefix string) wire.SettingProblem {
-	advice := "Compare it with `fencekv list`. If its keys come later, nothing is wrong."
-	if looksLikeList(prefix) {
-		advice = "Spaces, quotes and brackets count as part of a prefix. Separate prefixes by commas, " +
-			"or write a list in the settings file: `audit-reads: [a/, b/]`."
-	}
 	return wire.SettingProblem{
-		Setting: "audit-reads", Problem: wire.SettingNoKey, Advice: advice,
-		Message: fmt.Sprintf("the audited prefix %q covers no key", prefix),
+		Setting: "audit-reads", Problem: wire.SettingNoKey, Message: fmt.Sprintf("the audited prefix %q covers no key", prefix),
+		Advice: "Compare it with `fencekv list`. If its keys come later, nothing is wrong.",
 	}
 }
 
-// looksLikeList reports whether a prefix has characters that keys may have, but that rather come from a list
-// in the wrong syntax.
-func looksLikeList(prefix string) bool {
-	return strings.ContainsFunc(prefix, func(r rune) bool {
-		return unicode.In(r, unicode.White_Space, unicode.Quotation_Mark) || strings.ContainsRune("[]{};", r)
-	})
-}
-
-// warn logs the problems once. It leaves out ordinary prefixes without keys, because every new cluster has them.
+// warn logs the problems once. It leaves out prefixes without keys, because every new cluster has them.
 func (p *protections) warn(log hclog.Logger) {
-	warn := func(problem wire.SettingProblem) { log.Warn(problem.Message, "advice", problem.Advice) }
 	for _, problem := range p.options.SettingProblems {
-		warn(problem)
-	}
-	for _, prefix := range p.options.AuditReads {
-		if !looksLikeList(prefix) {
-			continue
-		}
-		go func() {
-			if state := p.awaitState(); state != nil && !coversKey(state, prefix) {
-				warn(noKeyProblem(prefix))
-			}
-		}()
-	}
-}
-
-// awaitState returns nil if the node ends first.
-func (p *protections) awaitState() *fsm.State {
-	for {
-		if state := p.state(); state != nil {
-			return state
-		}
-		select {
-		case <-p.node.Done():
-			return nil
-		case <-time.After(100 * time.Millisecond):
-		}
+		log.Warn(problem.Message, "advice", problem.Advice)
 	}
 }
 

@@ -38,6 +38,7 @@ type Options struct {
 	MaxConnections   int                             // of clients; 0 for no limit
 	MaxFromAddress   int                             // the same for clients at one address
 	TrustedProxies   []netip.Prefix                  // see httpapi.Config
+	BehindProxy      bool                            // HTTP is on loopback, but others reach it through a proxy
 	TLS              certs.Files                     // of HTTP; CA is for certificates of clients. No TLS without Cert
 	NodeTLS          certs.Files                     // between nodes, for the node's own key. Without Cert, they need no authority
 	AdminSecret      func() (wire.Secret, error)     // returns the first secret of a new cluster; nil to make one if it needs access control
@@ -56,6 +57,12 @@ type Options struct {
 	ClientSecret func(issuerURL, clientID string) (string, error) // see httpapi.Config
 
 	SettingProblems []wire.SettingProblem // those that the settings alone show
+}
+
+// BeginsOpen reports whether a cluster that this node founds has no access control.
+func (o Options) BeginsOpen() bool {
+	needsAccess := o.BehindProxy && !o.Insecure
+	return o.AdminSecret == nil && IsLoopback(o.HTTP) && IsLoopback(o.Node.RaftBind) && !needsAccess
 }
 
 // Server is a running node.
@@ -101,7 +108,11 @@ func Start(o Options) (_ *Server, err error) {
 		RevocationLimit: o.RevocationLimit, TerraformLockTTL: o.TerraformLockTTL, ClientSecret: o.ClientSecret, TrustedProxies: o.TrustedProxies,
 	}
 	cfg.CertificateEnds = make(map[string]func() time.Time)
-	cfg.Insecure, cfg.RequireAccess = o.Insecure && !IsLoopback(o.HTTP), !o.Insecure && !IsLoopback(o.HTTP)
+	isExposed := o.BehindProxy || !IsLoopback(o.HTTP)
+	cfg.Insecure, cfg.RequireAccess = o.Insecure && isExposed, !o.Insecure && isExposed
+	if o.BehindProxy && !o.Insecure {
+		o.Node.CheckStored = func(state *fsm.State) error { return refuseOpenStore(state, o.Node.Dir) }
+	}
 	if o.TLS.Cert != "" {
 		if s.certificates, err = loadCertificates(o.TLS, s.URL, log); err != nil {
 			return nil, errors.Join(err, listener.Close())
@@ -119,10 +130,7 @@ func Start(o Options) (_ *Server, err error) {
 		o.Node.Issued = issued.current.Load
 		cfg.CertificateEnds["raft"] = issued.ends
 	}
-	admin := firstAdmin{
-		dir: o.Node.Dir, given: o.AdminSecret, encrypted: o.Node.Keys != nil,
-		open: o.AdminSecret == nil && IsLoopback(o.HTTP) && IsLoopback(o.Node.RaftBind),
-	}
+	admin := firstAdmin{dir: o.Node.Dir, given: o.AdminSecret, encrypted: o.Node.Keys != nil, open: o.BeginsOpen()}
 	o.Node.FirstAccess = admin.access
 	if s.Node, err = cluster.Start(o.Node); err != nil {
 		return nil, errors.Join(err, listener.Close())
@@ -178,6 +186,19 @@ func Start(o Options) (_ *Server, err error) {
 	return s, nil
 }
 
+// refuseOpenStore stops a member behind a proxy whose store has no access control. If it started and refused its
+// clients, it would be ready, and a rolling restart would continue until no node serves.
+func refuseOpenStore(state *fsm.State, dir string) error {
+	if state.ClusterID() == "" || state.AccessControl() {
+		return nil
+	}
+	return fmt.Errorf("--allow-hosts, --trusted-proxies or the advertised URL shows that this node is behind a proxy, "+
+		"and access control is off, so everybody could read and change everything. The store is unchanged\n"+
+		"Start the node with --insecure-allow-plaintext, which serves everybody. Give your clients credentials, and run: %s\n"+
+		"Then remove the flag. If access control was switched on while this node was down, one start with the flag is enough",
+		shell.Command("fencekv access enable --data %s", dir))
+}
+
 // warnInsecure warns every hour, until done is closed.
 func warnInsecure(done <-chan struct{}, log hclog.Logger) {
 	every := time.NewTicker(time.Hour)
@@ -204,7 +225,7 @@ func warnClosed(node *cluster.Node, dir string, log hclog.Logger) {
 			// The node's own state may be from before access control was switched on.
 			state, err := node.Read(context.Background())
 			if warned = err == nil && !state.AccessControl(); warned {
-				log.Warn("this node refuses all clients, because it listens on a network and access control is off",
+				log.Warn("this node refuses all clients, because other machines can reach it and access control is off",
 					"fix", shell.Command("fencekv access enable --data %s", dir))
 			}
 		}

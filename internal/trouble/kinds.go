@@ -107,8 +107,8 @@ var (
 		"Correct the files. The node would not start with them.", hclog.Error, 0,
 	}
 	AuditLog = Kind{
-		"audit-log", "can't open the audit log, so its lines are dropped",
-		"Check the directory of --audit-log, its mount and its permissions. The node needs no restart.", hclog.Error, 0,
+		"audit-log", "can't write the audit log, so its lines go to the node's own log",
+		"Check the directory of --audit-log, its mount, its free space and its permissions. The node needs no restart.", hclog.Error, 0,
 	}
 	AuditGap = Kind{
 		"audit-gap", "lines of the audit log were dropped in the last ten minutes",

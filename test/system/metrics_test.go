@@ -21,7 +21,7 @@ import (
 // If this fails, operators are woken for nothing, or not woken when they should be.
 func TestMetrics(t *testing.T) {
 	remote := filepath.Join(t.TempDir(), "remote")
-	c := harness.Start(t, 3, harness.Steady, "--audit-log", "-", "--allow-hosts", "kv.example",
+	c := harness.Start(t, 3, harness.Steady, "--audit-log", "-", "--allow-hosts", "kv.example", "--insecure-allow-plaintext",
 		"--backup-dir", t.TempDir(), "--backup-interval", "5s", "--backup-command", "cp {} '"+remote+"/'")
 	c.Leader().Send(t, "PUT", "/v1/kv/worth-a-backup", nil, nil)
 	t.Run("a backup counts once it is copied", func(t *testing.T) { checkBackupMetrics(t, c.Nodes[0], remote) })

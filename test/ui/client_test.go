@@ -17,7 +17,7 @@ import (
 // If this fails, a write from JavaScript is applied twice, or its caller gets the wrong outcome.
 func TestJavaScriptClient(t *testing.T) {
 	t.Parallel()
-	n := harness.Start(t, 1, "--allow-hosts", "node.test").Nodes[0]
+	n := harness.Start(t, 1, "--allow-hosts", "node.test", "--insecure-allow-plaintext").Nodes[0]
 	address := n.Proxy.Address()
 	p := open(t, "http://node.test"+address[strings.LastIndex(address, ":"):]+"/ui/#/nothing")
 	expect := func(want, code string) {

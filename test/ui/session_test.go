@@ -135,7 +135,7 @@ func TestNodeDies(t *testing.T) {
 // If this fails, the console needs a mouse, or others can act in the name of its user.
 func TestFrame(t *testing.T) {
 	t.Parallel()
-	n := harness.Start(t, 1, "--allow-hosts", "node.test").Nodes[0]
+	n := harness.Start(t, 1, "--allow-hosts", "node.test", "--insecure-allow-plaintext").Nodes[0]
 
 	t.Run("keyboard and themes", func(t *testing.T) {
 		p := open(t, n.URL+"/ui/#/nothing")

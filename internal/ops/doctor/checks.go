@@ -242,7 +242,8 @@ func checkProtection(c *Check, f *facts) string {
 		open, exposed, plain = open || !s.AccessControl, exposed || s.Insecure, plain || !encrypts
 		switch {
 		case s.Insecure && !encrypts:
-			c.add(Fail, "Give the node --tls-cert and --tls-key, and remove --insecure-allow-plaintext. `fencekv tls init` makes the files.",
+			c.add(Fail, "Give the node --tls-cert and --tls-key, and remove --insecure-allow-plaintext. `fencekv tls init` makes the files. "+
+				"A node on loopback behind a proxy needs only access control.",
 				"%s serves the network without TLS.", n)
 		case s.Insecure:
 			c.add(Warn, "Remove --insecure-allow-plaintext.", "%s would serve the network without access control, too.", n)
@@ -254,6 +255,7 @@ func checkProtection(c *Check, f *facts) string {
 	}
 	atRest := checkEncryption(c, f)
 	checkAuditedReads(c, f)
+	checkSettings(c, f)
 	if plain {
 		return "Access control is on. Plain HTTP is on loopback only." + atRest
 	}

@@ -33,7 +33,7 @@ type Protections struct {
 	AuditReads       State  `json:"auditReads"` // off if no prefix covers a key
 }
 
-// Note is a setting of some nodes that may protect nothing, or a consumer that rollouts can't see. That can be on
+// Note is an audited prefix that covers no key, or a consumer that rollouts can't see. That can be on
 // purpose, so it changes no result.
 type Note struct {
 	Nodes []string `json:"nodes"`
@@ -92,6 +92,22 @@ func auditReadsOf(s *wire.Status) State {
 	return onIf(covering > 0)
 }
 
+// isMistake reports whether a new node would refuse to start with a problem.
+func isMistake(problem wire.SettingProblem) bool {
+	return problem.Problem == wire.SettingEmpty || problem.Problem == wire.SettingQuoted
+}
+
+// checkSettings fails for the mistakes with which only a member starts.
+func checkSettings(c *Check, f *facts) {
+	for _, n := range f.seen {
+		for _, problem := range n.Status.SettingProblems {
+			if isMistake(problem) {
+				c.add(Fail, problem.Advice, "On %s, %s.", n, problem.Message)
+			}
+		}
+	}
+}
+
 // notesOf has one note for a problem that several nodes share.
 func notesOf(nodes []node) (notes []Note) {
 	for _, n := range nodes {
@@ -99,6 +115,9 @@ func notesOf(nodes []node) (notes []Note) {
 			continue
 		}
 		for _, problem := range slices.Concat(n.Status.SettingProblems, unseenProblems(n)) {
+			if isMistake(problem) {
+				continue
+			}
 			i := slices.IndexFunc(notes, func(note Note) bool { return note.SettingProblem == problem })
 			if i < 0 {
 				i, notes = len(notes), append(notes, Note{SettingProblem: problem})

@@ -48,18 +48,18 @@ func TestProtections(t *testing.T) {
 	}
 }
 
-// If this fails, a setting that is empty on purpose stops every script that waits for the doctor to pass.
+// If this fails, a prefix whose keys come later stops every script that waits for the doctor to pass.
 func TestNotesChangeNoResult(t *testing.T) {
 	now := time.Unix(18e8, 0)
 	nodes := healthy(now)
-	shared, own := wire.SettingProblem{Message: "a is empty", Advice: "Fill it."}, wire.SettingProblem{Message: "b\x1b[2J"}
+	shared, own := wire.SettingProblem{Message: "a/ covers no key", Advice: "Wait."}, wire.SettingProblem{Message: "b\x1b[2J"}
 	nodes[0].Status.SettingProblems = []wire.SettingProblem{shared}
 	nodes[2].Status.SettingProblems = []wire.SettingProblem{own, shared}
 	report := diagnose(nodes, now)
 	if diff := cmp.Diff([]Note{{[]string{"n1", "n3"}, shared}, {[]string{"n3"}, own}}, report.Notes); diff != "" {
 		t.Error(diff)
 	}
-	if text := report.String(); report.Result != Pass || !strings.Contains(text, "On n1, n3, a is empty.") || strings.Contains(text, "\x1b") {
+	if text := report.String(); report.Result != Pass || !strings.Contains(text, "On n1, n3, a/ covers no key.") || strings.Contains(text, "\x1b") {
 		t.Errorf("the result is %s:\n%s", report.Result, text)
 	}
 }

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"os"
@@ -38,35 +39,36 @@ func (c *serveConfig) addAuditReads(list string) error {
 // many lines there are of one kind, they push out none of another.
 type auditLog struct {
 	changes, refusals, reads, writes *logQueue
-	out                              *lockedWriter
+	out                              *auditOutput
 
 	// Owned by checkComplete.
 	knownDropped uint64
 	droppedAt    time.Time
 }
 
-// newAuditLog returns the audit log at path, or on stdout if path is "-".
-func newAuditLog(path string, stdout io.Writer) *auditLog {
-	out := &lockedWriter{out: stdout}
+// newAuditLog returns the audit log at path, or on stdout if path is "-". The lines that can't be written there
+// go to ownLog.
+func newAuditLog(path string, stdout, ownLog io.Writer) *auditLog {
+	out := &auditOutput{target: stdout, ownLog: ownLog}
 	if path != "-" {
-		out.out = &rotatedFile{path: path}
+		out.target = &rotatedFile{path: path}
 	}
-	notice := func(dropped uint64) []byte {
-		return fmt.Appendf(nil, `{"at":%q,"code":"lines_dropped","lines":%d}`+"\n", time.Now().UTC().Format(time.RFC3339Nano), dropped)
+	queue := func() *logQueue {
+		return newLogQueue(out, func(dropped uint64) []byte { return gapLine("lines_dropped", dropped) })
 	}
-	queue := func() *logQueue { return newLogQueue(out, notice) }
 	return &auditLog{changes: queue(), refusals: queue(), reads: queue(), writes: queue(), out: out}
 }
 
-// open opens the file, unless it is open. Each write does that, too.
+// gapLine stands for lines that the audit log lacks.
+func gapLine(code string, lines uint64) []byte {
+	return fmt.Appendf(nil, `{"at":%q,"code":%q,"lines":%d}`+"\n", time.Now().UTC().Format(time.RFC3339Nano), code, lines)
+}
+
+// open returns an error while the lines would go to the node's own log.
 func (l *auditLog) open() error {
-	file, ok := l.out.out.(*rotatedFile)
-	if !ok {
-		return nil
-	}
 	l.out.mu.Lock()
 	defer l.out.mu.Unlock()
-	if err := file.reopen(); err != nil {
+	if err := l.out.resume(); err != nil {
 		return fmt.Errorf("--audit-log: %w", err)
 	}
 	return nil
@@ -89,7 +91,7 @@ func (l *auditLog) Dropped() uint64 {
 	return l.changes.dropped.Load() + l.refusals.dropped.Load() + l.reads.dropped.Load() + l.writes.dropped.Load()
 }
 
-// checkComplete returns an error if lines were dropped lately. A file on a full disk can still be opened.
+// checkComplete returns an error if lines were dropped lately.
 func (l *auditLog) checkComplete() error {
 	if dropped := l.Dropped(); dropped != l.knownDropped {
 		l.knownDropped, l.droppedAt = dropped, time.Now()
@@ -106,6 +108,66 @@ func (l *auditLog) Close() {
 	l.refusals.Close()
 	l.reads.Close()
 	l.writes.Close()
+}
+
+// auditOutput writes whole lines to the audit log, or else to the node's own log.
+type auditOutput struct {
+	target, ownLog io.Writer
+
+	mu       sync.Mutex // guards target, too
+	diverted uint64     // lines that target lacks, and has no mark for yet
+	isTorn   bool       // target ends in the middle of a line
+}
+
+// Write implements io.Writer. It fails only if neither log takes the lines.
+func (o *auditOutput) Write(lines []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	written, err := 0, o.markGap()
+	if err == nil {
+		written, err = o.write(lines)
+	}
+	if err == nil {
+		return written, nil
+	}
+	written = bytes.LastIndexByte(lines[:written], '\n') + 1 // a torn line is repeated whole
+	n, err := o.ownLog.Write(lines[written:])
+	o.diverted += uint64(bytes.Count(lines[written:written+n], []byte("\n")))
+	return written + n, err
+}
+
+// resume returns nil if target takes lines. A file on a full disk still opens, but then the mark fails.
+func (o *auditOutput) resume() error {
+	if file, ok := o.target.(*rotatedFile); ok {
+		if err := file.reopen(); err != nil {
+			return err
+		}
+	}
+	return o.markGap()
+}
+
+// markGap tells the readers of target that they must look for some lines in the node's own log.
+func (o *auditOutput) markGap() error {
+	if o.diverted == 0 {
+		return nil
+	}
+	_, err := o.write(gapLine("lines_diverted", o.diverted))
+	if err == nil {
+		o.diverted = 0
+	}
+	return err
+}
+
+// write ends a torn line first, so that it doesn't spoil the next one.
+func (o *auditOutput) write(lines []byte) (int, error) {
+	if o.isTorn {
+		if _, err := o.target.Write([]byte("\n")); err != nil {
+			return 0, err
+		}
+	}
+	n, err := o.target.Write(lines)
+	o.isTorn = n > 0 && lines[n-1] != '\n'
+	return n, err
 }
 
 // lockedWriter lets one Write after the other reach out.

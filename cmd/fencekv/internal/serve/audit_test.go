@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,7 +16,7 @@ import (
 // If this fails, others can read the audit log, or lines are lost when it is rotated.
 func TestAuditLogRotates(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
-	l := newAuditLog(path, nil)
+	l := newAuditLog(path, nil, nil)
 	has := func(file, want string) {
 		t.Helper()
 		read := func() string {
@@ -42,7 +43,7 @@ func TestAuditLogRotates(t *testing.T) {
 	l.Close()
 	has(path, "2\n3\n")
 	has(path+".1", "1\n")
-	l = newAuditLog(filepath.Join(path, "x"), nil)
+	l = newAuditLog(filepath.Join(path, "x"), nil, nil)
 	defer l.Close()
 	if err := l.open(); err == nil || !strings.Contains(err.Error(), "--audit-log") {
 		t.Errorf("a path that can't be: %v", err)
@@ -53,7 +54,7 @@ func TestAuditLogRotates(t *testing.T) {
 func TestAuditLogKeepsChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reader, writer := io.Pipe()
-		l := newAuditLog("-", writer)
+		l := newAuditLog("-", writer, nil)
 		const refusals = 4 * maxQueuedLog >> 10
 		for range refusals { // nobody reads
 			l.Refusal(fmt.Appendf(nil, "%01023d\n", 0))
@@ -75,6 +76,48 @@ func TestAuditLogKeepsChanges(t *testing.T) {
 	})
 }
 
+// smallDisk takes a number of bytes, and then fails.
+type smallDisk struct {
+	strings.Builder
+	free int
+}
+
+func (d *smallDisk) Write(b []byte) (int, error) {
+	n, _ := d.Builder.Write(b[:min(len(b), d.free)])
+	if d.free -= n; n < len(b) {
+		return n, syscall.ENOSPC
+	}
+	return n, nil
+}
+
+// If this fails, a full disk loses lines of the audit log, or nothing shows where they are.
+func TestAuditLogOnFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk, own := &smallDisk{free: len("one\ntw")}, new(strings.Builder)
+		l := newAuditLog("-", disk, own)
+		defer l.Close()
+		l.Change([]byte("one\ntwo\n"))
+		synctest.Wait()
+		l.Read([]byte("three\n"))
+		synctest.Wait()
+		if own.String() != "two\nthree\n" || l.Dropped() != 0 {
+			t.Errorf("the node's log has %q, and %d lines were dropped", own, l.Dropped())
+		}
+		if l.open() == nil {
+			t.Error("the full disk is not reported")
+		}
+		disk.free = 1 << 10
+		if err := l.open(); err != nil {
+			t.Errorf("with free space: %v", err)
+		}
+		l.Change([]byte("four\n"))
+		synctest.Wait()
+		if want := "one\ntw\n" + string(gapLine("lines_diverted", 2)) + "four\n"; disk.String() != want {
+			t.Errorf("the audit log has %q, want %q", disk, want)
+		}
+	})
+}
+
 // patience limits every wait. It is generous, because the machine may be busy.
 const patience = time.Minute
 
@@ -90,7 +133,12 @@ func TestAuditReadsSetting(t *testing.T) {
 		{variable: "secrets/, terraform/", want: both},
 		{file: "audit-reads: [secrets/, terraform/]", want: both},
 		{file: "audit-reads: secrets/", want: both[:1]},
-		{file: "audit-reads: []"},
+		{file: "audit-reads: []", refusal: "set it to none"},
+		{file: "audit-reads: secrets/", args: "--audit-reads none"},
+		{variable: "my secrets/", want: []string{"my secrets/"}},
+		{variable: "secrets/ terraform/", refusal: "separate prefixes by commas"},
+		{variable: "[secrets/, terraform/]", refusal: "separate prefixes by commas"},
+		{variable: `"secrets/"`, refusal: "has quotes"},
 		{args: "--audit-reads /", want: []string{""}},
 		{args: "--audit-reads=", refusal: "or / for all keys"},
 		{args: "--audit-reads secrets/,", refusal: "is empty"},
@@ -99,7 +147,11 @@ func TestAuditReadsSetting(t *testing.T) {
 		{file: "audit-reads:\n- secrets/:\n    key: a", refusal: "audit-reads can't be"},
 		{args: "--audit-reads secrets/ --audit-log=", refusal: "Give --audit-log"},
 	} {
-		got, err := loadLine(t, c.file, []string{"FENCEKV_AUDIT_LOG=-", "FENCEKV_AUDIT_READS=" + c.variable}, strings.Fields(c.args)...)
+		environ := []string{"FENCEKV_AUDIT_LOG=-"}
+		if c.variable != "" {
+			environ = append(environ, "FENCEKV_AUDIT_READS="+c.variable)
+		}
+		got, err := loadLine(t, c.file, environ, strings.Fields(c.args)...)
 		if (err == nil) != (c.refusal == "") || !strings.Contains(fmt.Sprint(err), c.refusal) || err == nil && !slices.Equal(got.auditReads, c.want) {
 			t.Errorf("%+v: got %q, %v", c, got.auditReads, err)
 		}
@@ -110,7 +162,7 @@ func TestAuditReadsSetting(t *testing.T) {
 func TestAuditLogReportsDroppedReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reader, writer := io.Pipe()
-		l := newAuditLog("-", writer)
+		l := newAuditLog("-", writer, nil)
 		if err := l.checkComplete(); err != nil {
 			t.Errorf("at the start: %v", err)
 		}

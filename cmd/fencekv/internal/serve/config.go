@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -74,7 +75,7 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.StringVar(&c.tls.Key, "tls-key", "", "`file` with the private key of --tls-cert")
 	f.StringVar(&c.tls.CA, "tls-client-ca", "", "`file` with the CAs that clients' certificates may come from")
 	f.StringVar(&c.tlsCA, "tls-ca", "", "`file` with the CAs that other nodes' certificates may come from (default: the system's)")
-	f.BoolVar(&c.insecure, "insecure-allow-plaintext", false, "serve clients on a network without TLS or access control, too")
+	f.BoolVar(&c.insecure, "insecure-allow-plaintext", false, "serve clients on a network or behind a proxy without TLS or access control, too")
 	f.StringVar(&c.node.RaftBind, "raft", "127.0.0.1:8701", "`address` to listen on for other nodes")
 	f.StringVar(&c.node.HTTPAddress, "advertise-http", "", "`URL` where others reach --http (default: from --peers, or --http itself)")
 	f.Func("allow-hosts", "more `names` or IP addresses that clients use for --http, such as a load balancer's, separated by commas", c.addHosts)
@@ -95,7 +96,7 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.DurationVar(&c.node.SnapshotInterval, "snapshot-interval", node.SnapshotInterval, "how often to check whether a snapshot is due")
 	f.Uint64Var(&c.node.SnapshotEntries, "snapshot-entries", node.SnapshotEntries, "least `number` of log entries between snapshots")
 	f.Var(newSizeFlag(&c.node.StorageLow, 128<<20), "storage-low", "free `bytes` on disk below which the node counts as full; 0 for no mark")
-	f.StringVar(&c.node.Backups.Dir, "backup-dir", "", "`directory` for automatic backups; none if empty")
+	f.StringVar(&c.node.Backups.Dir, "backup-dir", "", "`directory` for automatic backups (default: none)")
 	f.DurationVar(&c.node.Backups.Interval, "backup-interval", node.Backups.Interval, "time between automatic backups, at least 1s")
 	f.IntVar(&c.node.Backups.Keep, "backup-keep", node.Backups.Keep, "`number` of automatic backups to keep")
 	f.StringVar(&c.backupCommand, "backup-command", "", "shell `command` that copies each automatic backup elsewhere; {} stands for the file")
@@ -111,7 +112,7 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	_ = f.MarkHidden("small-numbers")
 	f.StringVar(&c.logLevel, "log-level", "info", "`level` of the log: trace, debug, info, warn, error or off")
 	f.BoolVar(&c.logJSON, "log-json", false, "log JSON instead of text")
-	f.StringVar(&c.auditLog, "audit-log", "", "`file` for changes by administrators and refused callers, as JSON lines; - for stdout, none if empty")
+	f.StringVar(&c.auditLog, "audit-log", "", "`file` for changes by administrators and refused callers, as JSON lines; - for stdout (default: none)")
 	f.Func("audit-reads", "`prefix` of the keys whose reads and writes go into --audit-log, or / for all; repeat it, or separate several by commas", c.addAuditReads)
 	f.StringVar(&c.pprof, "pprof", "", "loopback `address` to serve Go profiles on; none if empty")
 	flagfile.Annotate(f, flagfile.TakesList, "allow-hosts", "trusted-proxies", "backup-recipient", "audit-reads")
@@ -286,6 +287,17 @@ If something else encrypts the traffic, or to try things out:
 		return fmt.Errorf("the cluster at --join %s speaks TLS with clients, and this node would not\nGive --tls-cert and --tls-key, too, or --insecure-allow-plaintext", c.node.Join)
 	}
 	return nil
+}
+
+// isBehindProxy reports whether the node listens on loopback, and its settings show that clients come from
+// elsewhere all the same.
+func (c *serveConfig) isBehindProxy() bool {
+	names := slices.Clone(c.hosts)
+	if u, err := wire.ParseEndpoint(c.node.HTTPAddress); err == nil {
+		names = append(names, u.Hostname())
+	}
+	isRemote := func(host string) bool { return !server.IsLoopback(net.JoinHostPort(host, "0")) }
+	return server.IsLoopback(c.http) && (len(c.proxies) > 0 || slices.ContainsFunc(names, isRemote))
 }
 
 // isPlainNetwork reports whether requests to url leave this machine without TLS.

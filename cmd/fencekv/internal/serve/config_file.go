@@ -38,15 +38,16 @@ func loadServeConfig(a *cli.App, cfg *serveConfig, flags *pflag.FlagSet) error {
 	if len(errs) > 0 {
 		return errors.Join(errs...)
 	}
-	if cfg.file != "" {
+	if cfg.file != "" && cfg.file != cli.None {
 		if err := cfg.loadFile(a.ExpandHome(cfg.file), flags, given); err != nil {
 			return fmt.Errorf("--config: %w", err)
 		}
 	}
-	cfg.problems = append(cfg.problems, cfg.findProblems(flags, given)...)
+	cfg.switchOff(flags, given)
 	for _, path := range cfg.paths() {
 		*path = a.ExpandHome(*path)
 	}
+	cfg.problems = append(cfg.problems, cfg.findProblems(flags, given)...)
 	if cfg.node.HTTPAddress == "" {
 		cfg.node.HTTPAddress = cfg.node.Expect[cfg.node.Name]
 	}
@@ -54,7 +55,10 @@ func loadServeConfig(a *cli.App, cfg *serveConfig, flags *pflag.FlagSet) error {
 	if err := cfg.readKeys(); err != nil {
 		return err
 	}
-	return cfg.validate()
+	if err := cfg.validate(); err != nil {
+		return err
+	}
+	return cfg.refuseProblems()
 }
 
 // VariableOf returns the environment variable that sets a flag of serve.

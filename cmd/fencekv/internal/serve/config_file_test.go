@@ -47,7 +47,7 @@ func TestListsInSettings(t *testing.T) {
 		t.Errorf("got %q and %q, %v, want %q", got.auditReads, got.hosts, err, want)
 	}
 	for _, name := range []string{"allow-hosts", "trusted-proxies", "backup-recipient", "audit-reads"} {
-		if _, err := loadLine(t, name+": []\n", nil); (err != nil) != (name == "backup-recipient") {
+		if _, err := loadLine(t, name+": []\n", nil); (err != nil) != (name == "backup-recipient" || name == "audit-reads") {
 			t.Errorf("an empty list for %s: %v", name, err)
 		}
 		if _, err := loadLine(t, name+": [{a: b}]\n", nil); err == nil || !strings.Contains(err.Error(), name+" can't be a list with") {

@@ -27,7 +27,7 @@ func (c *serveConfig) validateEncryption() error {
 	case c.keyFile == "", c.secret != "":
 	case stored.ClusterID != "", stored.Format != 0 && stored.Format != datadir.EncryptedFormat: // the start says what is wrong
 	case c.node.Join != "", len(c.node.Expect) > 1 && c.hasJoinSecret():
-	case server.IsLoopback(c.http) && server.IsLoopback(c.node.RaftBind): // access control stays off
+	case server.Options{HTTP: c.http, Node: c.node, BehindProxy: c.isBehindProxy(), Insecure: c.insecure}.BeginsOpen():
 	default:
 		return fmt.Errorf("%w\n%s", server.ErrPlainAdminSecret, c.joinAdvice())
 	}

@@ -1,7 +1,10 @@
 package serve
 
 import (
+	"errors"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -36,14 +39,28 @@ func declareProtections(f *pflag.FlagSet) {
 // blankFile is what a program leaves that fails to write the settings. A file with only comments is on purpose.
 var blankFile = wire.SettingProblem{
 	Setting: "config", Problem: wire.SettingEmpty, Message: "the settings file is empty, so it switches on no protection",
-	Advice: "If that is on purpose, put a comment into it. Otherwise check the program that writes it, and restart the node.",
+	Advice: "If that is on purpose, put a comment into it. Otherwise check the program that writes it.",
 }
 
 // origins say where each setting was given, in the words of the user. A setting without a value is there, too.
 type origins map[string]string
 
-// findProblems returns the settings that were given, but don't protect what they seem to. They can't be
-// errors, because earlier releases start with them.
+// switchOff empties the protections whose value is cli.None. From then on they count as not given.
+func (c *serveConfig) switchOff(flags *pflag.FlagSet, given origins) {
+	lists := map[string]*[]string{"backup-recipient": &c.recipients, "audit-reads": &c.auditReads}
+	flags.VisitAll(func(f *pflag.Flag) {
+		switch list := lists[f.Name]; {
+		case list != nil && slices.Equal(*list, []string{cli.None}):
+			*list = nil
+			delete(given, f.Name)
+		case cli.Without(f) != "" && f.Value.String() == cli.None:
+			_ = f.Value.Set("") // a string takes any value
+			delete(given, f.Name)
+		}
+	})
+}
+
+// findProblems returns the settings that were given, but don't protect what they seem to.
 func (c *serveConfig) findProblems(flags *pflag.FlagSet, given origins) (all []wire.SettingProblem) {
 	paths := c.paths()
 	flags.VisitAll(func(f *pflag.Flag) {
@@ -57,9 +74,9 @@ func (c *serveConfig) findProblems(flags *pflag.FlagSet, given origins) (all []w
 				Advice:  "Remove them, and move any files that the node has written to that path.",
 			})
 		case !f.Changed || f.Value.Type() == "string" && strings.TrimSpace(f.Value.String()) == "":
-			advice := "If that is on purpose, leave the setting out. Otherwise give it a value, and restart the node."
-			if path == &c.keyFile {
-				advice = "If a plain node is on purpose, leave the setting out. Otherwise replace the node " +
+			advice := "Give it a value. If you don't want it, leave it out, or set it to none."
+			if path == &c.keyFile && c.isMember() {
+				advice = "If a plain node is on purpose, leave the setting out, or set it to none. Otherwise replace the node " +
 					"by one with a key and an empty data directory, because a plain directory refuses a key."
 			}
 			all = append(all, wire.SettingProblem{
@@ -67,7 +84,32 @@ func (c *serveConfig) findProblems(flags *pflag.FlagSet, given origins) (all []w
 			})
 		}
 	})
+	for _, prefix := range c.auditReads {
+		if isQuoted(prefix) || listSyntax.MatchString(prefix) {
+			all = append(all, wire.SettingProblem{
+				Setting: "audit-reads", Problem: wire.SettingQuoted,
+				Message: fmt.Sprintf("%s has quotes, brackets or spaces that count as part of the prefix: %q", given["audit-reads"], prefix),
+				Advice:  "Remove them, and separate prefixes by commas. If your keys do have them, give the part before them.",
+			})
+		}
+	}
 	return all
+}
+
+// listSyntax matches a prefix that is a list, or a piece of one, as in "a/ b/" and "[a/, b/]".
+var listSyntax = regexp.MustCompile(`^\[|/[\s;\]]`)
+
+// refuseProblems keeps a new node from starting with a problem. A member starts anyway, and the doctor fails.
+// Otherwise one mistake in a template would keep a whole cluster down.
+func (c *serveConfig) refuseProblems() error {
+	if c.isMember() {
+		return nil
+	}
+	var errs []error
+	for _, problem := range c.problems {
+		errs = append(errs, fmt.Errorf("%s\n%s", problem.Message, problem.Advice))
+	}
+	return errors.Join(errs...)
 }
 
 // isQuoted reports whether a path begins or ends with something that its writer expected a shell to remove.

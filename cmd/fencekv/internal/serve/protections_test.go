@@ -3,6 +3,8 @@ package serve
 import (
 	"cmp"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -15,7 +17,18 @@ import (
 
 const refused = "refused"
 
-// outcomeOf loads a configuration, and returns refused, the problem of the setting, or "".
+// asMember returns the flag for a data directory that belongs to a cluster.
+func asMember(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "identity.json"), []byte(`{"clusterId":"c"}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return "--data=" + dir
+}
+
+// outcomeOf loads the configuration of a member, and returns refused, the problem of the setting, or "". It
+// checks that a new node starts only if the member has no problem.
 func outcomeOf(t *testing.T, name, file string, environ []string, args ...string) string {
 	t.Helper()
 	// Some settings need these.
@@ -24,7 +37,10 @@ func outcomeOf(t *testing.T, name, file string, environ []string, args ...string
 			args = append(args, "--"+needed, "x")
 		}
 	}
-	cfg, err := loadLine(t, file, environ, args...)
+	cfg, err := loadLine(t, file, environ, append(slices.Clip(args), asMember(t))...)
+	if _, asNew := loadLine(t, file, environ, args...); asNew == nil && (err != nil || len(cfg.problems) > 0) {
+		t.Errorf("a new node starts with the file %q, the variables %q and the flags %q", file, environ, args)
+	}
 	if err != nil {
 		return refused
 	}
@@ -38,8 +54,8 @@ func outcomeOf(t *testing.T, name, file string, environ []string, args ...string
 	return strings.Join(problems, ",")
 }
 
-// If this fails, a node silently lacks a protection that its settings ask for, or it no longer starts with
-// settings that a release accepts.
+// If this fails, a node silently lacks a protection that its settings ask for, or a member no longer starts
+// with settings that a release accepts.
 func TestSettingsThatProtectNothing(t *testing.T) {
 	const empty, quoted = wire.SettingEmpty, wire.SettingQuoted
 	// The outcomes for an empty text, a space, and two quotes.
@@ -52,12 +68,12 @@ func TestSettingsThatProtectNothing(t *testing.T) {
 		"tls-ca":              {empty, refused, refused},
 		"peer-cert":           {empty, quoted, quoted}, // the start reads the file
 		"peer-ca":             {empty, refused, refused},
-		"admin-secret-file":   {empty, refused, refused},
+		"admin-secret-file":   {empty, quoted, quoted}, // only a new node reads the file
 		"backup-dir":          {empty, quoted, quoted},
 		"backup-command":      {empty, empty, ""}, // each backup fails
 		"backup-recipient":    {refused, refused, refused},
 		"audit-log":           {empty, quoted, quoted},
-		"audit-reads":         {refused, refused, ""}, // the prefix covers no key
+		"audit-reads":         {refused, refused, quoted},
 	}
 	// Without one of these files, the node refuses somebody or stops.
 	failSafely := []string{"data", "join-secret-file", "client-secrets-file"}
@@ -92,6 +108,9 @@ func TestSettingsThatProtectNothing(t *testing.T) {
 			check(empty, name+": "+nothing, nil)
 		}
 		check("", "", nil)
+		check("", name+": none", nil)
+		check("", name+": ''", []string{VariableOf(name) + "=none"})
+		check("", "", []string{VariableOf(name) + "=missing"}, "--"+name+"=none")
 	})
 }
 
@@ -110,7 +129,7 @@ func TestOriginOfEmptySetting(t *testing.T) {
 		{"audit-log: ''", "FENCEKV_AUDIT_LOG=", "--audit-log=my logs/it's, here", ""},
 		{"history:", "FENCEKV_JOIN=", "--peers=", ""}, // as with Compose
 	} {
-		cfg, err := loadLine(t, c.file, []string{c.variable}, c.flag)
+		cfg, err := loadLine(t, c.file, []string{c.variable}, c.flag, asMember(t))
 		var got string
 		for _, p := range cfg.problems {
 			got += p.Message
@@ -128,11 +147,8 @@ func TestListsWithSpaces(t *testing.T) {
 	} {
 		for _, separator := range []string{",", ", ", " , ", " "} {
 			cfg, err := loadLine(t, "", nil, "--audit-log=-", "--"+name, strings.Join(items[:], separator))
-			got, want := len(cfg.hosts)+len(cfg.proxies)+len(cfg.auditReads)+len(cfg.node.Expect), 2
-			if separator == " " && name == "audit-reads" {
-				want = 1 // a key may have a space, so the running node reports the prefix if it covers none
-			}
-			if mustRefuse := separator == " " && want == 2; mustRefuse != (err != nil) || err == nil && got != want {
+			got := len(cfg.hosts) + len(cfg.proxies) + len(cfg.auditReads) + len(cfg.node.Expect)
+			if mustRefuse := separator == " "; mustRefuse != (err != nil) || err == nil && got != 2 {
 				t.Errorf("--%s with %q: %d items, %v", name, separator, got, err)
 			}
 		}

@@ -42,6 +42,9 @@ for --raft-rtt, or by a key in the YAML file --config, such as raft-rtt. A flag
 overrides the environment, and the environment overrides the file. Flags for
 bytes also take sizes such as 512KiB, 500MB or 2GiB.
 
+A setting for encryption, TLS, access control, backups or audit must not be
+empty. To override one that the environment or the file gives, set it to none.
+
 The settings marked as cluster-wide apply to all nodes. The leader changes
 those it was given and leaves the others as they are.`,
 		Example: `  fencekv serve --name n1 --data n1
@@ -69,6 +72,7 @@ func runServe(ctx context.Context, cfg serveConfig, stdout, stderr io.Writer) in
 	platform.MakeFilesPrivate()
 	// Without this, the node would die when the program that reads its log ends.
 	signal.Ignore(syscall.SIGPIPE)
+	stderr = &lockedWriter{out: stderr} // the audit log may write there, too
 	newLogger := func(out io.Writer) hclog.Logger {
 		return hclog.New(&hclog.LoggerOptions{
 			Name: "fencekv", Level: hclog.LevelFromString(cfg.logLevel), JSONFormat: cfg.logJSON, Output: out,
@@ -86,7 +90,7 @@ func runServe(ctx context.Context, cfg serveConfig, stdout, stderr io.Writer) in
 	// Some libraries write to the standard logger of Go.
 	log.SetFlags(0)
 	log.SetOutput(logger.StandardWriter(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn}))
-	if err := serve(ctx, cfg, logger, queue, stdout); err != nil {
+	if err := serve(ctx, cfg, logger, queue, stdout, stderr); err != nil {
 		fields := []any{"error", err}
 		if advice := cmp.Or(cli.StartAdvice(err), datadir.RootFileAdvice(cfg.node.Dir)); advice != "" {
 			fields = append(fields, "advice", advice)
@@ -113,7 +117,7 @@ func noteHangups(logger hclog.Logger) (stop func()) {
 	}
 }
 
-func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *logQueue, stdout io.Writer) error {
+func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *logQueue, stdout, stderr io.Writer) error {
 	running, stop := context.WithCancel(context.Background()) // also while the node shuts down
 	defer stop()
 	var duties []*sideDuty
@@ -159,11 +163,11 @@ func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *log
 	options := server.Options{
 		HTTP: cfg.http, MaxConnections: cfg.most, MaxFromAddress: cfg.mostFrom, TLS: cfg.tls, NodeTLS: cfg.nodeTLS,
 		Hosts: cfg.hosts, AdminSecret: adminSecret, Insecure: cfg.insecure, RevocationLimit: cfg.revoked,
-		TerraformLockTTL: cfg.terraformTTL, TrustedProxies: cfg.proxies, StopWait: cfg.stopWait,
+		TerraformLockTTL: cfg.terraformTTL, TrustedProxies: cfg.proxies, BehindProxy: cfg.isBehindProxy(), StopWait: cfg.stopWait,
 		Node: o, DroppedLogLines: queue.dropped.Load, SettingProblems: cfg.problems,
 	}
 	if cfg.auditLog != "" {
-		audit := newAuditLog(cfg.auditLog, stdout)
+		audit := newAuditLog(cfg.auditLog, stdout, stderr)
 		defer audit.Close()
 		options.AuditLog, options.AuditReads, options.LogRead = audit, cfg.auditReads, audit.Read
 		options.LogWrite = audit.Written
