@@ -3,6 +3,7 @@
 # those that exist, and renews the certificates that end soon. If it fails, it prints no Secret.
 #
 #   --renew            never make a CA or an admin secret, and print only the certificate's Secret
+#   --new-ca           make a CA even if kubectl finds the Secret of another one
 #   --name NAME        of the Helm release (default fencekv)
 #   --namespace NAME   (default fencekv)
 #   --host NAME        another DNS name for the certificate. Repeat it for each of them.
@@ -24,11 +25,12 @@ check_name() {
 	esac
 }
 
-renew='' name=fencekv namespace=fencekv more_hosts='' option=''
+renew='' new_ca='' name=fencekv namespace=fencekv more_hosts='' option=''
 for argument; do
 	shift
 	case $option$argument in
 	--renew) renew=yes ;;
+	--new-ca) new_ca=yes ;;
 	-h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$(basename "$0")" && exit ;;
 	--name | --namespace | --host) option=$argument= && continue ;;
 	--name=*) name=$option$argument name=${name#*=} ;;
@@ -58,6 +60,16 @@ if [ "$renew" ] && [ ! "$had_ca" ]; then
 		"Clients would refuse the certificate of a new CA."
 fi
 
+# Without a context, kubectl would try localhost.
+is_installed() {
+	kubectl config current-context && kubectl -n "$namespace" get secret "$name-tls" --request-timeout 10s
+}
+if [ ! "$had_ca" ] && [ ! "$new_ca" ] && is_installed </dev/null >/dev/null 2>&1; then
+	fail "The namespace $namespace has the Secret $name-tls, but there is no CA in $PWD/$dir." \
+		"Clients would refuse the certificate of a new CA, so put that directory back from your copy." \
+		"If it is lost, or these Secrets are for another Kubernetes, add --new-ca."
+fi
+
 # All pods of a StatefulSet mount the same Secret, so they share one certificate. It is only for
 # clients: between nodes, each one has its own key. A renewal keeps the names that it has.
 [ "$more_hosts" ] || [ ! -e "$dir/hosts" ] || more_hosts=$(cat "$dir/hosts")
@@ -69,7 +81,6 @@ fi
 [ $# = 0 ] || fencekv tls init "$dir" "$@" >/dev/null
 if [ ! "$had_ca" ] && [ -e "$dir/ca-key.pem" ]; then
 	echo "Made a new CA in $PWD/$dir. Keep that directory, and renew with --renew." >&2
-	echo "Clients of a cluster that runs already would refuse its certificate." >&2
 fi
 [ ! "$more_hosts" ] || echo "$more_hosts" >"$dir/hosts"
 fencekv tls renew "$dir" >/dev/null
