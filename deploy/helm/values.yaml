@@ -2,8 +2,8 @@
 # render gives the same result. NAME stands for the name below.
 
 # The name of the objects and the pods, of at most 30 characters. Empty means that of the release.
-# It can't change later. Always set it in a subchart, or the Service gets the application's name and
-# selects its pods, too.
+# It can't change later. A subchart needs it. Choose one that the application doesn't use, or that of
+# the release if you have installed the subchart without a name.
 name: ""
 
 # For "condition: fencekv.enabled" in a parent's Chart.yaml. A default would override its tags.
@@ -44,8 +44,8 @@ tls:
 
 encryption:
   secret: "" # has data.key. Empty means NAME-key
-  # With true, no pod starts without the key. With false, a node encrypts only if the Secret exists
-  # and has the entry path, with the value /key/data.key.
+  # With true, no pod starts without the key. A plain cluster needs false. A node then encrypts only
+  # if the Secret exists and has the entry path, with the value /key/data.key.
   required: true
 
 # Each node keeps them on its volume, in /data. A pod can write nowhere else.
@@ -56,11 +56,12 @@ backups:
   recipients: [] # public keys from fencekv access new-key, besides the node's own key
   command: "" # copies the file {} elsewhere. It needs recipients, and an image with a shell
 
-# Other flags of fencekv serve, without their dashes, such as audit-log: "-". A change restarts the
+# Other flags of fencekv serve, without their dashes, such as history: 20. A change restarts the
 # pods one by one. Sizes are bytes, or have a unit such as MB, MiB or Gi, but not M or G.
 settings:
   max-size: 268435456 # at most a seventh of the memory limit
   log-json: true
+  audit-log: "-" # into the pod's log. null switches it off
 
 secretEnv: [] # names of existing Secrets whose entries become environment variables
 secretFiles: [] # names of existing Secrets, each mounted at /secrets/ITS-NAME

@@ -13,6 +13,7 @@ data:
     fencekv-1=https://fencekv-1.fencekv-peers.fencekv.svc:8700,
     fencekv-2=https://fencekv-2.fencekv-peers.fencekv.svc:8700
   # FENCEKV_MAX_SIZE may be at most a seventh of the memory limit.
+  FENCEKV_AUDIT_LOG: "-"
   FENCEKV_BACKUP_DIR: "/data"
   FENCEKV_BACKUP_INTERVAL: "1h"
   FENCEKV_BACKUP_KEEP: "6"

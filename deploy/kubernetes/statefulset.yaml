@@ -8,7 +8,7 @@ metadata:
   name: fencekv
   namespace: fencekv
   annotations:
-    checksum/pods: "eb4dc0f6f192d3e224d3a2f78ba19b3f4b243c469e69eefbae52adf2ef44111e" # tells the chart whether an upgrade restarts the pods
+    checksum/pods: bf7dc678d702ac532e61867ec22f1b01aa37347375a45d2e83853ecbe8bfa55e
 spec:
   replicas: 3
   serviceName: fencekv-peers
@@ -23,7 +23,10 @@ spec:
         app.kubernetes.io/name: fencekv
       annotations:
         # Helm restarts the pods when this changes. After you edit the ConfigMap, do that yourself.
-        checksum/settings: "dd50b28a847fc0700bc79eba4075dd3bd37f5c59b46a6c241877d912daca3650"
+        checksum/settings: "e08da37fff14eb6c7a0e72a72e1694f01557364952d58266ee8a83cb995716d2"
+        fencekv.io/help: >-
+          This pod needs the Secret fencekv-key. If the cluster has always run without it, don't
+          make it. Apply the overlay deploy/kubernetes-plain, or with Helm set encryption.required to false.
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # their variables would begin with FENCEKV_, like the settings
@@ -80,10 +83,7 @@ spec:
             - name: POD_IP
               valueFrom:
                 fieldRef: {fieldPath: status.podIP}
-            # Set only if you have made the Secret. A node whose data is plain refuses a key.
-            - name: FENCEKV_ENCRYPTION_KEY_FILE
-              valueFrom:
-                secretKeyRef: {name: fencekv-key, key: path, optional: true}
+            - {name: FENCEKV_ENCRYPTION_KEY_FILE, value: /key/data.key}
             # Updates ignore the disruption budget, so a node waits while the majority needs it.
             # Images up to 0.9.0 ignore this variable, but would refuse the flag.
             - {name: FENCEKV_STOP_WAIT, value: 300s}
@@ -142,7 +142,7 @@ spec:
         - name: admin
           secret: {secretName: fencekv-admin, defaultMode: 0440}
         - name: key
-          secret: {secretName: fencekv-key, defaultMode: 0440, optional: true}
+          secret: {secretName: fencekv-key, defaultMode: 0440, optional: false}
   volumeClaimTemplates:
     - metadata:
         name: data

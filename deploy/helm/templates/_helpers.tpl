@@ -8,20 +8,17 @@
 {{- $name -}}
 {{- end -}}
 
-{{/*
-What is probably a mistake, but can't be refused, or nothing. Helm hides the notes of a subchart, and
-helm template shows none, so the Service also has this as an annotation.
-*/}}
-{{- define "fencekv.warning" -}}
-{{- list (include "fencekv.subchartWarning" .) (include "fencekv.memoryWarning" .) | compact | join "\n" -}}
+{{/* Gives "true" or nothing. */}}
+{{- define "fencekv.isSubchart" -}}
+{{- if contains "/charts/" .Template.BasePath -}}true{{- end -}}
 {{- end -}}
 
-{{- define "fencekv.subchartWarning" -}}
+{{- define "fencekv.checkSubchart" -}}
 {{- if eq (toString .Values.enabled) "false" -}}
-  {{- print "The value enabled is false, but fencekv is installed. It takes effect only as the condition of a dependency in the parent's Chart.yaml." -}}
-{{- else if and (contains "/charts/" .Template.BasePath) (not .Values.name) -}}
-  {{- printf "fencekv is a subchart without a name, so its Service is called %s like the release, and selects all pods with the label app.kubernetes.io/name=%s, even the application's. " .Release.Name .Release.Name -}}
-  {{- printf "Set the value name before the first install. Later, any name but %s starts a new, empty cluster." .Release.Name -}}
+  {{- fail "The value enabled is false, but fencekv would be installed. Make it the condition of the dependency in the parent's Chart.yaml, or remove it" -}}
+{{- end -}}
+{{- if and (include "fencekv.isSubchart" .) (not .Values.name) -}}
+  {{- fail (printf "As a subchart, fencekv needs the value name, or its Service can select the application's pods. If it is installed already, set name to %s, because any other name would start an empty cluster. Otherwise choose one that the application doesn't use" .Release.Name) -}}
 {{- end -}}
 {{- end -}}
 
@@ -30,9 +27,29 @@ helm template shows none, so the Service also has this as an annotation.
 app.kubernetes.io/name: {{ include "fencekv.name" . | toYaml }}
 {{- end -}}
 
+{{/* The metadata of an object that has the chart's name, and no annotations of its own. */}}
 {{- define "fencekv.metadata" -}}
-name: {{ include "fencekv.name" . | toYaml }}
-namespace: {{ toYaml .Release.Namespace }}
+{{- include "fencekv.metadataWith" (list . (include "fencekv.name" .) dict) -}}
+{{- end -}}
+
+{{/*
+Takes the chart, and an object's name and annotations.
+
+Even if a release has failed to adopt its objects, helm uninstall deletes them all. So the revision
+that adopts them tells Helm to keep them.
+*/}}
+{{- define "fencekv.metadataWith" -}}
+{{- $chart := index . 0 -}}
+{{- $annotations := index . 2 | default dict | deepCopy -}}
+{{- if include "fencekv.isAdopting" $chart -}}
+  {{- $_ := set $annotations "helm.sh/resource-policy" "keep" -}}
+{{- end -}}
+name: {{ index . 1 | toYaml }}
+namespace: {{ toYaml $chart.Release.Namespace }}
+{{- with $annotations }}
+annotations:
+  {{- toYaml . | nindent 2 }}
+{{- end -}}
 {{- end -}}
 
 {{/* A pod's DNS name is its own name, a dot and this. */}}
@@ -51,9 +68,14 @@ namespace: {{ toYaml .Release.Namespace }}
 {{ .Values.tls.secret | default (print (include "fencekv.name" .) "-tls") | toYaml }}
 {{- end -}}
 
+{{- define "fencekv.keySecret" -}}
+{{ .Values.encryption.secret | default (print (include "fencekv.name" .) "-key") }}
+{{- end -}}
+
 {{/* The node's settings as environment variables. None of them is empty. */}}
 {{- define "fencekv.settings" -}}
 {{- include "fencekv.checkLimits" . -}}
+{{- include "fencekv.checkMemory" . -}}
 {{- $settings := deepCopy .Values.settings -}}
 {{- with .Values.backups -}}
   {{- if and .command (not .recipients) -}}

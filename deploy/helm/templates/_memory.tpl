@@ -1,16 +1,16 @@
 {{/*
-A warning if the store can outgrow the memory limit, or nothing. A store needs seven times its size.
+Refuses a store that can outgrow the memory limit. A store needs seven times its size.
 Like a node, this tolerates six times, and the least max-size of 32 MiB.
 */}}
-{{- define "fencekv.memoryWarning" -}}
+{{- define "fencekv.checkMemory" -}}
 {{- $limit := get (.Values.resources.limits | default dict) "memory" | toJson | trimAll "\"" -}}
 {{- $memory := include "fencekv.quantity" $limit | float64 -}}
 {{- $size := get .Values.settings "max-size" | toJson | trimAll "\"" | include "fencekv.bytes" | float64 -}}
 {{- if and $memory (gt $size (divf $memory 6 | maxf 0x1p25)) -}}
   {{- $sizeMiB := divf $size 0x1p20 | ceil | int64 -}}
   {{- $fitsMiB := divf $memory 7 0x1p20 | int64 | max 32 -}}
-  {{- printf "settings.max-size is %d MiB, but the memory limit of %s is enough for %d MiB, so all nodes can run out of memory at once. " $sizeMiB $limit $fitsMiB -}}
-  {{- printf "Raise the memory in resources to %dMi. Or set settings.max-size to %dMiB, if the store holds less." (mul $sizeMiB 7) $fitsMiB -}}
+  {{- $problem := printf "settings.max-size is %d MiB, but the memory limit of %s is enough for %d MiB, so all nodes can run out of memory at once" $sizeMiB $limit $fitsMiB -}}
+  {{- fail (printf "%s. Raise the memory in resources to %dMi. Or set settings.max-size to %dMiB, if the store holds less" $problem (mul $sizeMiB 7) $fitsMiB) -}}
 {{- end -}}
 {{- end -}}
 

@@ -28,7 +28,8 @@ server drops it. Neither is OrderedReady: the policy can't change, and no node b
     {{- end -}}
     {{- $last := printf "%s-%d" $name (sub $pods 1) -}}
     {{- if and $down (not (has $last $down)) -}}
-      {{- fail (printf "This upgrade would restart %s, and the cluster would lose its majority. Not ready: %s. Upgrade when all pods are ready. If a pod needs the new values for that, upgrade with the value updateStrategy: OnDelete, and delete that pod. Once it is ready, go back to RollingUpdate" $last (join ", " $down)) -}}
+      {{- $flag := hasPrefix "v3." $chart.Capabilities.HelmVersion.Version | ternary "" " and --server-side=false" -}}
+      {{- fail (printf "This upgrade would restart %s, and the cluster would lose its majority. Not ready: %s. Upgrade when all pods are ready. If a pod needs the new values for that, upgrade with the value updateStrategy: OnDelete%s, and delete that pod. Once it is ready, go back to RollingUpdate" $last (join ", " $down) $flag) -}}
     {{- end -}}
   {{- end -}}
 {{- end -}}
@@ -39,4 +40,30 @@ server drops it. Neither is OrderedReady: the policy can't change, and no node b
 {{- range dig "status" "conditions" list . -}}
   {{- if and (eq .type "Ready") (eq .status "True") -}}true{{- end -}}
 {{- end -}}
+{{- end -}}
+
+{{/*
+Takes the chart and the type. Gives the fields of updateStrategy.
+
+Without the field rollingUpdate, a deleted pod can return with the old values. It is empty so that an
+operator's partition stays. It is here because server-side apply, as in Helm 4, can only remove a field
+that it has set, and OnDelete forbids this one.
+
+A switch to server-side apply removes the empty field once, and Kubernetes puts it back only if the type
+is missing too. So RollingUpdate, which is the default, is named only to replace another type.
+*/}}
+{{- define "fencekv.strategy" -}}
+{{- $chart := index . 0 -}}
+{{- $existing := lookup "apps/v1" "StatefulSet" $chart.Release.Namespace (include "fencekv.name" $chart) -}}
+{{- if eq (index . 1) "OnDelete" }}
+type: OnDelete
+  {{- if include "fencekv.isAdopting" $chart }}
+rollingUpdate: null
+  {{- end }}
+{{- else }}
+  {{- if eq (dig "spec" "updateStrategy" "type" "" $existing) "OnDelete" }}
+type: RollingUpdate
+  {{- end }}
+rollingUpdate: {}
+{{- end }}
 {{- end -}}

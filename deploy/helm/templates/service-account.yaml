@@ -3,12 +3,7 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ include "fencekv.serviceAccount" . | toYaml }}
-  namespace: {{ toYaml .Release.Namespace }}
-  {{- with $account.annotations }}
-  annotations:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- include "fencekv.metadataWith" (list . (include "fencekv.serviceAccount" .) $account.annotations) | nindent 2 }}
 automountServiceAccountToken: false
 {{- else if $account.annotations -}}
 {{- fail "serviceAccount.annotations needs serviceAccount.create. Annotate an existing account yourself" -}}

@@ -1,17 +1,10 @@
 {{- $service := .Values.service | default dict -}}
-{{- $annotations := $service.annotations | default dict | deepCopy -}}
-{{- with include "fencekv.warning" . -}}
-  {{- $_ := set $annotations "fencekv.io/warning" . -}}
-{{- end -}}
+{{- $name := include "fencekv.name" . -}}
 # Clients connect here, and reach a node that is ready.
 apiVersion: v1
 kind: Service
 metadata:
-  {{- include "fencekv.metadata" . | nindent 2 }}
-  {{- with $annotations }}
-  annotations:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- include "fencekv.metadataWith" (list . $name $service.annotations) | nindent 2 }}
 spec:
   {{- with $service.type }}
   type: {{ . }}
@@ -26,8 +19,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "fencekv.name" . }}-peers
-  namespace: {{ toYaml .Release.Namespace }}
+  {{- include "fencekv.metadataWith" (list . (print $name "-peers") dict) | nindent 2 }}
   labels:
     {{ include "fencekv.label" . }}
     app.kubernetes.io/component: peers

@@ -1,28 +1,28 @@
 {{- $name := include "fencekv.name" . -}}
+{{- include "fencekv.checkSubchart" . -}}
+{{- include "fencekv.checkExisting" . -}}
 {{- $pod := include "fencekv.podTemplate" . -}}
 {{- $checksum := fromYaml $pod | toJson | sha256sum -}}
 {{- $strategy := .Values.updateStrategy | default "RollingUpdate" -}}
 {{- if eq $strategy "RollingUpdate" -}}
   {{- include "fencekv.checkUpgrade" (list . $checksum) -}}
 {{- end -}}
+{{- /* By the checksum, the chart tells whether an upgrade restarts the pods. */ -}}
+{{- $annotations := dict "checksum/pods" $checksum -}}
+{{- if include "fencekv.isSubchart" . -}}
+  {{- $_ := set $annotations "fencekv.io/subchart" .Chart.Name -}}
+{{- end -}}
 # Nodes with TLS and access control. setup.sh makes the Secrets. See docs/setup/kubernetes.md.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  {{- include "fencekv.metadata" . | nindent 2 }}
-  annotations:
-    checksum/pods: {{ quote $checksum }} # tells the chart whether an upgrade restarts the pods
+  {{- include "fencekv.metadataWith" (list . $name $annotations) | nindent 2 }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ $name }}-peers
   podManagementPolicy: Parallel # no node becomes ready alone
   updateStrategy:
-    type: {{ $strategy }}
-    {{- if eq $strategy "RollingUpdate" }}
-    {{- /* It is empty so that an operator's partition stays. It is here because server-side apply, as in Helm 4,
-    can only remove a field that it has set, and OnDelete forbids this one. */}}
-    rollingUpdate: {} # without it, a deleted pod can return with the old values
-    {{- end }}
+    {{- include "fencekv.strategy" (list . $strategy) | trim | nindent 4 }}
   selector:
     matchLabels:
       {{ include "fencekv.label" . }}
@@ -41,7 +41,9 @@ spec:
 
 {{- define "fencekv.podTemplate" -}}
 {{- $name := include "fencekv.name" . -}}
-{{- $keySecret := .Values.encryption.secret | default (print $name "-key") | toYaml -}}
+{{- $keySecret := include "fencekv.keySecret" . -}}
+{{- /* A variable can't have both value and valueFrom. In an adoption, Helm removes only fields that are null. */ -}}
+{{- $adopting := include "fencekv.isAdopting" . -}}
 {{- /* With --reuse-values, an upgrade from 0.9.0 lacks this value. */ -}}
 {{- $stopWait := hasKey .Values "stopWaitSeconds" | ternary .Values.stopWaitSeconds 300 | int -}}
 {{- $stopTime := add .Values.stopDelaySeconds 45 }}
@@ -57,6 +59,12 @@ spec:
       annotations:
         # Helm restarts the pods when this changes. After you edit the ConfigMap, do that yourself.
         checksum/settings: {{ include "fencekv.settings" . | sha256sum | quote }}
+        {{- if .Values.encryption.required }}
+        {{- /* kubectl describe shows this with the event of a pod that waits for the Secret. */}}
+        fencekv.io/help: >-
+          This pod needs the Secret {{ $keySecret }}. If the cluster has always run without it, don't
+          make it. Apply the overlay deploy/kubernetes-plain, or with Helm set encryption.required to false.
+        {{- end }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -134,12 +142,15 @@ spec:
               valueFrom:
                 fieldRef: {fieldPath: status.podIP}
             {{- if .Values.encryption.required }}
-            - {name: FENCEKV_ENCRYPTION_KEY_FILE, value: /key/data.key}
+            - {name: FENCEKV_ENCRYPTION_KEY_FILE, value: /key/data.key{{ if $adopting }}, valueFrom: null{{ end }}}
             {{- else }}
             # Set only if you have made the Secret. A node whose data is plain refuses a key.
             - name: FENCEKV_ENCRYPTION_KEY_FILE
+              {{- if $adopting }}
+              value: null
+              {{- end }}
               valueFrom:
-                secretKeyRef: {name: {{ $keySecret }}, key: path, optional: true}
+                secretKeyRef: {name: {{ toYaml $keySecret }}, key: path, optional: true}
             {{- end }}
             # Updates ignore the disruption budget, so a node waits while the majority needs it.
             # Images up to 0.9.0 ignore this variable, but would refuse the flag.
@@ -194,7 +205,7 @@ spec:
         - name: admin
           secret: {secretName: {{ .Values.adminSecret | default (print $name "-admin") | toYaml }}, defaultMode: 0440}
         - name: key
-          secret: {secretName: {{ $keySecret }}, defaultMode: 0440, optional: {{ not .Values.encryption.required }}}
+          secret: {secretName: {{ toYaml $keySecret }}, defaultMode: 0440, optional: {{ not .Values.encryption.required }}}
         {{- range $i, $secret := .Values.secretFiles }}
         - name: secret-{{ $i }}
           secret: {secretName: {{ toYaml $secret }}, defaultMode: 0440}

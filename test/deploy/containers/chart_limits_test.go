@@ -106,8 +106,8 @@ func TestChartLimitsName(t *testing.T) {
 	}
 }
 
-// If this fails, a store outgrows its pods without a warning, or sound values get one.
-func TestChartWarnsOfMemory(t *testing.T) {
+// If this fails, a store can outgrow its pods, or sound values are refused.
+func TestChartFitsMemory(t *testing.T) {
 	c := newChart(t)
 	for _, row := range []struct{ memory, maxSize, want string }{
 		{"256Mi", "268435456", "to 1792Mi. Or set settings.max-size to 36MiB"},
@@ -120,10 +120,9 @@ func TestChartWarnsOfMemory(t *testing.T) {
 		{"null", "1GiB", ""},
 		{"256Mi", "null", ""},
 	} {
-		m, _ := c.render(fmt.Sprintf("{resources: {limits: {memory: %s}}, settings: {max-size: %s}}", row.memory, row.maxSize))
-		got := m.services["kv"].Annotations["fencekv.io/warning"]
-		if (got == "") != (row.want == "") || !strings.Contains(got, row.want) {
-			t.Errorf("%+v: the warning is %q", row, got)
+		_, err := c.try("kv", "staging", fmt.Sprintf("{resources: {limits: {memory: %s}}, settings: {max-size: %s}}", row.memory, row.maxSize))
+		if (err == nil) != (row.want == "") || !strings.Contains(fmt.Sprint(err), row.want) {
+			t.Errorf("%+v: got %v", row, err)
 		}
 	}
 }
@@ -146,7 +145,7 @@ func rounds(good bool) (all []map[string]any) {
 }
 
 func valuesFile(t *testing.T, values map[string]any) string {
-	sections := map[string]map[string]any{"settings": {"audit-log": "-"}, "backups": {}}
+	sections := map[string]map[string]any{"settings": {}, "backups": {}, "resources": {"limits": map[string]any{"memory": "8Pi"}}}
 	for path, value := range values {
 		section, key, _ := strings.Cut(path, ".")
 		sections[section][key] = value

@@ -3,6 +3,8 @@
 package containers
 
 import (
+	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -56,10 +58,14 @@ func (c chart) objects(values string) map[string]any {
 	c.t.Helper()
 	files, err := c.try("kv", "staging", values)
 	check(c.t, err)
+	return byKindAndName(c.t, slices.Collect(maps.Values(files))...)
+}
+
+func byKindAndName(t *testing.T, files ...string) map[string]any {
 	all := map[string]any{}
 	for _, text := range files {
 		for document := range strings.SplitSeq(text, "\n---\n") {
-			object := parseYAML(c.t, document)
+			object := parseYAML(t, document)
 			all[field(object, "kind").(string)+"/"+field(object, "metadata name").(string)] = object
 		}
 	}
@@ -103,7 +109,7 @@ func TestChartKeepsReleasedObjects(t *testing.T) {
 	reused := c.copied()
 	check(t, os.WriteFile(filepath.Join(reused.dir, "values.yaml"), []byte(readFile(t, filepath.Join(old.dir, "values.yaml"))), 0o644))
 	for _, values := range []string{
-		"image: {tag: same}",
+		"{image: {tag: same}, settings: {audit-log: '-'}}",
 		`
 name: ` + strings.Repeat("a", 30) + `
 image: {tag: same, pullSecrets: [pull]}
@@ -112,7 +118,8 @@ storage: {size: 50Gi, className: fast}
 tls: {hosts: [kv.example], certManager: {enabled: true, issuerRef: {name: company}}}
 encryption: {required: false}
 backups: {enabled: false, interval: 1ms}
-settings: {max-size: 900GiB, raft-rtt: 20ms}
+resources: {limits: {memory: 7Ti}}
+settings: {max-size: 900GiB, raft-rtt: 20ms, audit-log: /data/audit.log}
 secretFiles: [sign-on]
 serviceMonitor: {enabled: true}
 separateMachines: false
@@ -126,21 +133,22 @@ podAnnotations: {team: "1"}`,
 		}
 	}
 
-	const nested = "fencekv: {image: {tag: same}}"
-	got := withoutAdditions(t, c.inParent().objects(nested))
-	if diff := cmp.Diff(old.inParent().objects(nested), got); diff != "" {
+	// A subchart that had no name gets that of its release.
+	const nested = "fencekv: {image: {tag: same}, settings: {audit-log: '-'}, name: %q}"
+	got := withoutAdditions(t, c.inParent().objects(fmt.Sprintf(nested, "kv")))
+	if diff := cmp.Diff(old.inParent().objects(fmt.Sprintf(nested, "")), got); diff != "" {
 		t.Errorf("as a subchart (-0.6.0 +now):\n%s", diff)
 	}
 }
 
-// withoutAdditions removes the warnings, and what keeps the majority or repairs a pod in an upgrade.
+// withoutAdditions removes the annotations, and what keeps the majority or repairs a pod in an upgrade.
 // Kubernetes lets all of these fields change.
 func withoutAdditions(t *testing.T, objects map[string]any) map[string]any {
 	const grace = "terminationGracePeriodSeconds"
 	for _, object := range objects {
 		metadata := field(object, "metadata").(map[string]any)
 		annotations, _ := metadata["annotations"].(map[string]any)
-		delete(annotations, "fencekv.io/warning")
+		delete(annotations, "fencekv.io/subchart")
 		delete(annotations, "checksum/pods")
 		if len(annotations) == 0 {
 			delete(metadata, "annotations")
@@ -149,7 +157,9 @@ func withoutAdditions(t *testing.T, objects map[string]any) map[string]any {
 		if !ok {
 			continue
 		}
-		delete(field(object, "spec updateStrategy").(map[string]any), "rollingUpdate")
+		delete(field(object, "spec template metadata annotations").(map[string]any), "fencekv.io/help")
+		checkFields(t, object.(map[string]any), map[string]string{"spec updateStrategy": "rollingUpdate: {}"})
+		field(object, "spec").(map[string]any)["updateStrategy"] = map[string]any{"type": "RollingUpdate"} // the default
 		checkFields(t, pod, map[string]string{grace: "355"})
 		node := pod["containers"].([]any)[0].(map[string]any)
 		pod[grace] = field(node, "livenessProbe "+grace)
@@ -162,23 +172,16 @@ func withoutAdditions(t *testing.T, objects map[string]any) map[string]any {
 
 // If this fails, an application can't switch the store off, or shares its name and labels unawares.
 func TestChartAsSubchart(t *testing.T) {
-	const warning = " metadata annotations fencekv.io/warning"
-	c := newChart(t)
-	parent := c.inParent()
+	parent := newChart(t).inParent()
 	if left := parent.objects("fencekv: {enabled: false}"); len(left) != 0 {
 		t.Errorf("a subchart that is off has %v", left)
 	}
-	unnamed := parent.objects("fencekv: {enabled: true}")
-	if text, _ := field(unnamed, "Service/kv"+warning).(string); !strings.Contains(text, "Set the value name") {
-		t.Errorf("the Service of a subchart without a name warns %q", text)
+	if _, err := parent.try("kv", "staging", "fencekv: {enabled: true}"); !strings.Contains(fmt.Sprint(err), "set name to kv") {
+		t.Errorf("want a refusal of a subchart without a name, got %v", err)
 	}
 	checkFields(t, parent.objects("fencekv: {enabled: true, name: store}"), map[string]string{
-		"Service/store" + warning:     "null",
 		"Service/store spec selector": "app.kubernetes.io/name: store",
 	})
-	if text, _ := field(c.objects("enabled: false"), "Service/kv"+warning).(string); !strings.Contains(text, "condition") {
-		t.Errorf("enabled: false has no effect, and the Service warns %q", text)
-	}
 }
 
 // If this fails, a platform that demands one of these fields admits no pod, or issues no certificate.
@@ -219,16 +222,16 @@ tls: {certManager: {enabled: true, issuerRef: {name: company}, commonName: kv.ex
 
 	// OpenShift chooses the IDs itself. Helm treats a subchart's empty values differently.
 	parent := c.inParent()
-	checkFields(t, parent.objects("fencekv: {podSecurityContext: {}, securityContext: {}, serviceAccount: {name: given}}"), map[string]string{
+	checkFields(t, parent.objects("fencekv: {name: kv, podSecurityContext: {}, securityContext: {}, serviceAccount: {name: given}}"), map[string]string{
 		pod + "securityContext":            "{}",
 		pod + "containers securityContext": "{}",
 		pod + "serviceAccountName":         "given",
 		"ServiceAccount/given":             "null",
 	})
-	for _, objects := range []map[string]any{c.objects("podSecurityContext: null"), parent.objects("fencekv: {podSecurityContext: null}")} {
+	for _, objects := range []map[string]any{c.objects("podSecurityContext: null"), parent.objects("fencekv: {name: kv, podSecurityContext: null}")} {
 		checkFields(t, objects, map[string]string{pod + "securityContext": "{}"})
 	}
-	withoutIDs := parent.objects("fencekv: {podSecurityContext: {runAsUser: null, runAsGroup: null, fsGroup: null}}")
+	withoutIDs := parent.objects("fencekv: {name: kv, podSecurityContext: {runAsUser: null, runAsGroup: null, fsGroup: null}}")
 	for _, id := range []string{"runAsUser", "runAsGroup", "fsGroup"} {
 		checkFields(t, withoutIDs, map[string]string{pod + "securityContext " + id: "null"})
 	}

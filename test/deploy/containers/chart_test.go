@@ -4,6 +4,8 @@ package containers
 
 import (
 	"flag"
+	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	apps "k8s.io/api/apps/v1"
 	core "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -28,7 +31,7 @@ var writeManifests = flag.Bool("write-manifests", false, "write deploy/kubernete
 const (
 	generatedNote = "# Generated from ../helm. To change it for everybody, change the chart, and run this in test/deploy:\n" +
 		"# go test ./containers -run TestChartGivesManifests -write-manifests\n\n"
-	releasedValues = "{image: {tag: VERSION}, encryption: {required: false}}"
+	releasedValues = "image: {tag: VERSION}"
 	recipient      = "age1qqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqq"
 )
 
@@ -37,7 +40,7 @@ var source = regexp.MustCompile(`(?m)^---\n# Source: .*fencekv/templates/(.*)\n`
 
 // strategy is the chart's. The manifests leave it to Kubernetes, because an overlay that only sets the type to
 // OnDelete would keep the field rollingUpdate, and be refused.
-var strategy = regexp.MustCompile(`updateStrategy:\n +type: RollingUpdate\n +rollingUpdate: .*`)
+var strategy = regexp.MustCompile(`updateStrategy:.*\n +rollingUpdate: .*`)
 
 const defaultStrategy = "updateStrategy: {} # RollingUpdate. With that type alone, a deleted pod can return with the old values"
 
@@ -109,6 +112,22 @@ func TestChartGivesManifests(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("-chart +deploy/kubernetes. Run this test with -write-manifests:\n%s", diff)
+	}
+}
+
+// If this fails, a plain cluster gets something else from kubectl than from Helm.
+func TestChartGivesPlainOverlay(t *testing.T) {
+	machine.NeedTools(t, "kubectl")
+	files, err := newChart(t).try("fencekv", "fencekv", releasedValues+"\nencryption: {required: false}")
+	check(t, err)
+	files["statefulset.yaml"] = strategy.ReplaceAllString(files["statefulset.yaml"], defaultStrategy)
+	want := byKindAndName(t, slices.Collect(maps.Values(files))...)
+	got := byKindAndName(t, machine.Run(t, "kubectl", "kustomize", machine.Path(t, "deploy/kubernetes-plain")))
+	checksum := cmpopts.IgnoreMapEntries(func(key string, _ any) bool { return key == "checksum/pods" })
+	// Kustomize moves the variable and the volume that it patches to the front.
+	byName := cmpopts.SortSlices(func(a, b any) bool { return fmt.Sprint(field(a, "name")) < fmt.Sprint(field(b, "name")) })
+	if diff := cmp.Diff(want, got, checksum, byName); diff != "" {
+		t.Errorf("-chart +deploy/kubernetes-plain:\n%s", diff)
 	}
 }
 
@@ -184,11 +203,11 @@ podAnnotations: {team: "1"}`)
 
 // If this fails, a node gets an empty setting, which looks like a protection that was lost on the way.
 func TestChartLeavesOutWhatIsOff(t *testing.T) {
-	m, _ := newChart(t).render("{encryption: {required: false}, backups: {enabled: false}, stopWaitSeconds: 0}")
+	m, _ := newChart(t).render("{encryption: {required: false}, backups: {enabled: false}, settings: {audit-log: null}, stopWaitSeconds: 0}")
 	env, args, err := m.environment(m.set.Spec.Template.Spec.Containers[0], "kv-0", "10.0.0.1")
 	check(t, err)
 	for name, value := range env {
-		if value == "" || strings.Contains(name, "ENCRYPTION") || strings.Contains(name, "BACKUP") {
+		if value == "" || strings.Contains(name, "ENCRYPTION") || strings.Contains(name, "BACKUP") || strings.Contains(name, "AUDIT") {
 			t.Errorf("the node gets %s=%s", name, value)
 		}
 	}
@@ -219,10 +238,10 @@ func TestChartRefuses(t *testing.T) {
 		"backups: {command: 'cp {} /mnt'}":                 "needs backups.recipients",
 		"settings: {audit-lgo: '-'}":                       "audit-lgo",
 		"settings: {audit-log: ' '}":                       "audit-log",
-		"settings: {audit-log: }":                          "audit-log",
+		"enabled: false":                                   "condition",
 		"settings: {audit-log: '-', audit-reads: 'a/ b/'}": "audit-reads",
 		"settings: {audit-log: '-', audit-reads: []}":      "audit-reads",
-		"settings: {audit-reads: [a/]}":                    "no log to write to",
+		"settings: {audit-log: null, audit-reads: [a/]}":   "no log to write to",
 		"settings: {encryption-key-file: ''}":              "encryption-key-file",
 		"tls: {certManager: {enabled: true}}":              "issuerRef.name",
 		"podLabels: {app.kubernetes.io/name: shop}":        "podLabels",

@@ -17,7 +17,15 @@ import (
 )
 
 // laterSetting continues the page's values.
-const laterSetting = "  max-connections: 5000\n"
+const laterSetting = "settings: {max-connections: 5000}\n"
+
+// The commits of earlier releases.
+const (
+	release050  = "95d1fb93"
+	release090  = "558b11ac"
+	release0100 = "0157e4b5"
+	release0110 = "8343d161"
+)
 
 // If this fails, docs/setup/kubernetes.md is wrong, or works only with the names that it shows.
 func TestKubernetesPage(t *testing.T) {
@@ -58,24 +66,20 @@ func TestKubernetesUpgrade(t *testing.T) {
 	if s == nil {
 		return
 	}
-	const release050 = "95d1fb93"
-	s.run(fmt.Sprintf("git -C %q archive %s:deploy/kubernetes --prefix=old/ | tar x", machine.Path(t, "."), release050))
+	s.unpack(release050, "kubernetes")
 	s.run("kubectl create namespace fencekv; old/setup.sh | kubectl apply -f -; kubectl apply -f old")
 	s.run("cd deploy/kubernetes; mv ../../old/secrets .")
 	s.awaitRollout()
 	s.follow("Connect")
 
 	s.writeDuring("an upgrade", func() {
-		s.expectRestarts(3, func() { s.run("./setup.sh --renew | kubectl apply -f -; kubectl apply -f .") })
+		s.run("./setup.sh --renew | kubectl apply -f -")
+		s.expectRestarts(3, func() { s.follow("A plain cluster") })
 	}, nil)
 
 	s.setValues("encryption: {required: false}\n")
-	adopt := "helm upgrade --take-ownership"
-	if strings.HasPrefix(s.run("helm version --short"), "v4") {
-		adopt += " --server-side=false"
-	}
 	s.writeDuring("the move to Helm", func() {
-		s.expectRestarts(3, func() { s.run(strings.Replace(s.example("Install", "sh"), "helm upgrade", adopt, 1)) })
+		s.expectRestarts(3, func() { s.follow("Move to Helm") })
 	}, nil)
 
 	_, makeKey, _ := strings.Cut(s.example("Make the Secrets", "sh"), "kubectl apply -f - &&")
@@ -104,6 +108,10 @@ type site struct {
 
 // newSite returns nil if the test has already run in another process.
 func newSite(t *testing.T, name, namespace string) *site {
+	return newSiteWith(t, name, namespace, true)
+}
+
+func newSiteWith(t *testing.T, name, namespace string, runsPods bool) *site {
 	kubernetes := counterparts.Chosen(t, "kubernetes")
 	if kubernetes == nil {
 		machine.Skip(t, "Kubernetes. make suite NAME=matrix runs this")
@@ -114,14 +122,25 @@ func newSite(t *testing.T, name, namespace string) *site {
 	if !isolate(t) {
 		return nil
 	}
-	api := startControlPlane(t, kubernetes)
-	s := &site{newOperator(t, "kubernetes"), startKubelet(api, namespace), name, namespace}
-	check(t, os.CopyFS(filepath.Join(s.dir, "../helm"), os.DirFS(chart.dir)))
-	for i, port := range s.ports {
-		s.kubelet.forward(port, fmt.Sprint(name, "-", (i+servingPod)%3))
+	s := &site{operator: newOperator(t, "kubernetes"), name: name, namespace: namespace}
+	for _, dir := range []string{"helm", "kubernetes-plain"} {
+		check(t, os.CopyFS(filepath.Join(s.dir, "..", dir), os.DirFS(machine.Path(t, "deploy/"+dir))))
+	}
+	var api *controlPlane
+	if runsPods {
+		api = startControlPlane(t, kubernetes)
+		s.kubelet = startKubelet(api, namespace)
+		for i, port := range s.ports {
+			s.kubelet.forward(port, fmt.Sprint(name, "-", (i+servingPod)%3))
+		}
+	} else {
+		api = startAPIServer(t, kubernetes, "")
 	}
 	s.run(fmt.Sprintf(`export KUBECONFIG=%q HOME=%q PATH=%q:%q:$PATH
 		kubectl() { [[ $* = *port-forward* ]] || timeout 300 kubectl "$@"; }`, api.config(), t.TempDir(), filepath.Dir(chart.helm), kubernetes.Bin))
+	if !s.hasHelm4() {
+		s.page = strings.ReplaceAll(s.page, " --server-side=false", "")
+	}
 	if name != "fencekv" {
 		s.secretDir = filepath.Join(s.secretDir, name+"."+namespace)
 		s.page = strings.NewReplacer(
@@ -131,6 +150,13 @@ func newSite(t *testing.T, name, namespace string) *site {
 		).Replace(s.page)
 	}
 	return s
+}
+
+func (s *site) hasHelm4() bool { return strings.HasPrefix(s.run("helm version --short"), "v4") }
+
+// unpack puts a directory of an earlier release's deploy into the directory old.
+func (s *site) unpack(commit, dir string) {
+	s.run(fmt.Sprintf("git -C %q archive %s:deploy/%s --prefix=old/ | tar x", machine.Path(s.t, "."), commit, dir))
 }
 
 // setValues writes the page's values, and more lines after them.

@@ -78,7 +78,7 @@ func newOperator(t *testing.T, topic string) *operator {
 	check(t, os.CopyFS(o.dir, os.DirFS(machine.Path(t, "deploy/"+topic))))
 	o.secretDir = filepath.Join(o.dir, "secrets")
 	check(t, os.RemoveAll(o.secretDir))
-	check(t, os.WriteFile(o.state, fmt.Appendf(nil, "cd %q; PATH=%q:$PATH", home, binaryDir(t)), 0o600))
+	check(t, os.WriteFile(o.state, fmt.Appendf(nil, "cd %q; export PATH=%q:$PATH KUBECONFIG=%s", home, binaryDir(t), os.DevNull), 0o600))
 	return o
 }
 

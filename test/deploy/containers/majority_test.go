@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fencekv/fencekv/test/deploy/machine"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
@@ -17,13 +16,10 @@ func TestKubernetesKeepsMajority(t *testing.T) {
 	if s == nil {
 		return
 	}
-	const (
-		release090 = "558b11ac"
-		refusal    = "would restart fencekv-2, and the cluster would lose its majority. Not ready: fencekv-0."
-	)
+	const refusal = "would restart fencekv-2, and the cluster would lose its majority. Not ready: fencekv-0."
 	helm, _, _ := strings.Cut(s.example("Install", "sh"), "&&")
 	s.follow("Make the Secrets")
-	s.run(fmt.Sprintf("git -C %q archive %s:deploy/helm --prefix=old/ | tar x", machine.Path(t, "."), release090))
+	s.unpack(release090, "helm")
 	s.setValues("")
 	s.run(strings.Replace(helm, "../helm", "./old", 1))
 	s.awaitRollout()

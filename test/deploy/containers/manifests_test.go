@@ -148,6 +148,8 @@ func TestManifests(t *testing.T) {
 	facts["a pod serves until the Service has forgotten it"] = stopDelay(node) >= 10
 	env, _, err := m.environment(node, "fencekv-0", "10.0.0.1")
 	check(t, err)
+	facts["the nodes encrypt"] = env["FENCEKV_ENCRYPTION_KEY_FILE"] == "/key/data.key"
+	facts["the nodes write an audit log"] = env["FENCEKV_AUDIT_LOG"] == "-"
 	wait, err := time.ParseDuration(env["FENCEKV_STOP_WAIT"])
 	check(t, err)
 	facts["a node has time to stop after its wait"] = *pod.Spec.TerminationGracePeriodSeconds-stopDelay(node)-int64(wait.Seconds()) >= 30
@@ -159,7 +161,8 @@ func TestManifests(t *testing.T) {
 	}
 	for _, volume := range pod.Spec.Volumes {
 		name := volume.Secret.SecretName
-		facts["setup.sh makes "+name+", or else it is optional"] = (m.secrets[name] != nil) != isTrue(volume.Secret.Optional)
+		facts["no pod starts without "+name] = !isTrue(volume.Secret.Optional)
+		facts["setup.sh makes "+name+", unless it is the key"] = (m.secrets[name] != nil) != (name == "fencekv-key")
 		facts["only the node's group can read "+name] = *volume.Secret.DefaultMode == 0o440
 	}
 	for fact, holds := range facts {

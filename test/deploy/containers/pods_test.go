@@ -61,20 +61,6 @@ func TestPods(t *testing.T) {
 	p.writeDuring("a rolling restart with the join secret", p.restartAll, nil)
 	delete(p.secrets, "fencekv-join")
 	p.writeDuring("a rolling restart", p.restartAll, nil)
-}
-
-// If this fails, the pods can't read the key in their Secret, at the bootstrap or later.
-func TestPodsEncrypted(t *testing.T) {
-	p := newPods(t)
-	p.run("cd ../..")
-	p.follow("Make the Secrets")
-	p.apply(t, p.run("cat created"))
-	for i := range 3 {
-		p.start(i)
-	}
-	p.follow("Connect")
-	p.writeDuring("a rolling restart", p.restartAll, nil)
-	p.writeDuring("a replacement", p.replaceFirst, p.awaitVoters)
 	p.checkEncrypted()
 }
 
@@ -107,6 +93,9 @@ func newPods(t *testing.T) *pods {
 	p.run(`kubectl() { if [[ $* = *"create secret"* ]]; then
 		KUBECONFIG=/dev/null command kubectl "$@" --dry-run=client -o yaml >created
 		elif [[ $* = *"-f -" ]]; then cat >/dev/null; fi; }`)
+	p.run("cd ../..")
+	p.follow("Make the Secrets")
+	p.apply(t, p.run("cat created"))
 	p.spec = p.set.Spec.Template.Spec
 	p.node = p.spec.Containers[0]
 	p.ports[0], p.ports[servingPod] = p.ports[servingPod], p.ports[0]

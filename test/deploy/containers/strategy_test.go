@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fencekv/fencekv/test/deploy/machine"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
@@ -25,7 +24,7 @@ func correctBrokenPod(t *testing.T, apply string) {
 		return
 	}
 	s.follow("Make the Secrets")
-	s.unpackOldManifests()
+	s.unpack(release0100, "kubernetes")
 	s.run(apply + " -f old")
 	s.awaitRollout()
 	s.follow("Connect")
@@ -62,7 +61,7 @@ func TestKubernetesTakesOverlays(t *testing.T) {
 		return
 	}
 	s.follow("Make the Secrets")
-	s.unpackOldManifests()
+	s.unpack(release0100, "kubernetes")
 	s.run("mkdir overlay")
 	for _, patch := range []string{
 		`{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: fencekv}, spec: {updateStrategy: {type: OnDelete}}}`,
@@ -83,12 +82,6 @@ func TestKubernetesTakesOverlays(t *testing.T) {
 			}
 		}
 	}
-}
-
-// unpackOldManifests puts those of 0.10.0 into the directory old.
-func (s *site) unpackOldManifests() {
-	const release0100 = "0157e4b5"
-	s.run(fmt.Sprintf("git -C %q archive %s:deploy/kubernetes --prefix=old/ | tar x", machine.Path(s.t, "."), release0100))
 }
 
 // expectMemoryAfterDeletion deletes a pod, and checks the limit of its successor.
