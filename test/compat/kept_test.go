@@ -59,6 +59,10 @@ var keptKinds = []keptKind{
 	{"untested", "0.9.0", writeUntested, useUntested},
 	{"accepted", "0.10.0", writeAcceptedFile, useAcceptedFile},
 	{"outage", "0.10.0", writeUntested, useOutage},
+	{"trees", "0.3.0", writeTrees, useTrees},
+	{"ttl", "0.3.0", writeTTLKeys, useTTLKeys},
+	{"runs", "0.11.0", writeApplyRuns, useApplyRuns},
+	{"unattended", "0.11.0", writeUnattended, useUnattended},
 }
 
 func (k keptKind) archive(r Release) string { return r.file("kept-" + k.name + ".tar.zst") }

@@ -1,7 +1,7 @@
 //go:build unix
 
 // Package compat is the gate for two promises: data that a release stored opens in every later one,
-// and programs written against a release keep working. The package lists the releases and builds
+// and programs for the last release keep working. The package lists the releases and builds
 // them from the Git history. Its tests are the checks.
 package compat
 
@@ -21,21 +21,23 @@ type Release struct {
 	Version string // such as 0.2.0
 	Commit  string // abbreviated. It names the directories of the release.
 	Format  int    // of its plain data directories
+	Level   uint64 // the newest that it knows
 }
 
 // Releases returns all releases, oldest first. After adding one, run make campaign NAME=freeze.
 func Releases() []Release {
 	return []Release{
 		{Version: "0.1.0", Commit: "0fc8240", Format: 1},
-		{Version: "0.2.0", Commit: "70d9d38", Format: 10},
-		{Version: "0.3.0", Commit: "6b4d896f", Format: 10},
-		{Version: "0.4.0", Commit: "145e8b72", Format: 10},
-		{Version: "0.5.0", Commit: "95d1fb93", Format: 10},
-		{Version: "0.6.0", Commit: "0e980f88", Format: 10},
-		{Version: "0.7.0", Commit: "363a107f", Format: 10},
-		{Version: "0.8.0", Commit: "00e6ee8e", Format: 10},
-		{Version: "0.9.0", Commit: "558b11ac", Format: 10},
-		{Version: "0.10.0", Commit: "0157e4b5", Format: 10},
+		{Version: "0.2.0", Commit: "70d9d38", Format: 10, Level: 1},
+		{Version: "0.3.0", Commit: "6b4d896f", Format: 10, Level: 2},
+		{Version: "0.4.0", Commit: "145e8b72", Format: 10, Level: 3},
+		{Version: "0.5.0", Commit: "95d1fb93", Format: 10, Level: 4},
+		{Version: "0.6.0", Commit: "0e980f88", Format: 10, Level: 5},
+		{Version: "0.7.0", Commit: "363a107f", Format: 10, Level: 6},
+		{Version: "0.8.0", Commit: "00e6ee8e", Format: 10, Level: 6},
+		{Version: "0.9.0", Commit: "558b11ac", Format: 10, Level: 6},
+		{Version: "0.10.0", Commit: "0157e4b5", Format: 10, Level: 6},
+		{Version: "0.11.0", Commit: "8343d161", Format: 10, Level: 6},
 	}
 }
 
