@@ -63,11 +63,11 @@ LONG := ./cmd/fencekv ./cluster ./client/effects/test ./client/publish/test ./ex
 QUICK = $(filter-out $(LONG),$(PACKAGES)) ./test/story
 
 # These tests run the binary or the go command. Go's cache of results doesn't know what those read.
-UNCACHED := ./cmd/fencekv ./client ./test/compat ./test/compat/freeze ./test/compat/behavior ./test/source ./test/story
+UNCACHED := ./cmd/fencekv ./client ./test/compat ./test/compat/freeze ./test/source ./test/story
 
 # In these tests no goroutines share the product's memory, so the race detector would only slow them down.
 SEQUENTIAL := ./test/compat ./fsm ./snapshot ./client/tree ./httpapi/openapi ./internal/text/textfile ./internal/text/yamlfile \
-	./test/source ./test/compat/behavior ./test/compat/freeze ./test/tools/generate ./test/tools/lint ./test/tools/planted ./test/tools/strictgo ./test/yaml
+	./test/source ./test/compat/freeze ./test/tools/generate ./test/tools/lint ./test/tools/planted ./test/tools/strictgo ./test/yaml
 
 test: CHOSEN = $(QUICK)
 test-long: CHOSEN = $(filter-out $(QUICK) $(EXCEPT),$(PACKAGES))

@@ -2,7 +2,7 @@
 .PHONY: first-try simulations rollouts explore histories soak fuzz planted-bugs planted-builds durability memory mysql-memory access-checks attacks expiry live-servers fleet kubelet published watchers growth comparison freeze
 
 # The packages of the suites compat, sql, ui and modules also have real processes.
-REPEATED = $(filter-out %/network $(SEQUENTIAL),$(SYSTEM) $(PACKAGES)) ./test/compat ./test/compat/behavior ./test/sql ./test/ui \
+REPEATED = $(filter-out %/network $(SEQUENTIAL),$(SYSTEM) $(PACKAGES)) ./test/compat ./test/sql ./test/ui \
 	./client/buckets ./client/buckets/cmd/fencekv-bucket ./client/koanf/example ./client/koanf/test
 
 # The table of network faults needs the machine for itself: JOBS=1 ONLY=./test/clients/contract/network.

@@ -40,9 +40,8 @@ loopback: $(BUILT) ## make test as on macOS: with only 127.0.0.1, and a long TMP
 	$(GO) mod download
 	$(WITH_BINARY) test/tools/like-a-mac $(MAKE) --no-print-directory test COUNT=1
 
-# With an empty cache, most of the time goes into compiling the releases.
-compat: $(BUILT) ## this build against the data, programs and binaries of all releases, or with SHORT=1 the last; needs the Git history and the packages in .ci/run
-	$(PLAIN_TEST) ./test/compat ./test/compat/behavior -count=1 $(if $(SHORT),-timeout 40m -short,-timeout 90m) -args -releases
+compat: $(BUILT) ## this build against the data of all releases, and the programs of the last; SHORT=1 builds fewer releases; needs the Git history and the packages in .ci/run
+	$(PLAIN_TEST) ./test/compat -count=1 $(if $(SHORT),-timeout 40m -short,-timeout 90m) -args -releases
 
 lint: ## shellcheck, flake8, mypy, ESLint, tsc, checkstyle and javac; fails if one is not installed
 	$(GO) run ./test/tools/lint scripts

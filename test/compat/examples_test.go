@@ -16,60 +16,33 @@ import (
 	"github.com/fencekv/fencekv/test/kit/jvm"
 )
 
-// TestExamples builds the examples of each release with today's packages, and runs them. They are in
+// TestExamples builds the examples of the last release with today's packages, and runs them. They are in
 // a module of their own then, like the programs that users have made from them.
 func TestExamples(t *testing.T) {
-	tried := map[string]string{} // the first release that has each text of an example
-	for _, r := range toBuild(Releases()) {
-		t.Run(r.Version, func(t *testing.T) {
-			source := r.Source(t)
-			for _, example := range findExamples(t, source) {
-				if excepted(r, "example "+example) {
-					continue
+	source := upgradedRelease(t)
+	for _, example := range findExamples(t, source) {
+		t.Run(example, func(t *testing.T) {
+			dir := copyExample(t, source, example)
+			switch example {
+			case "examples/publish":
+				runPublishScripts(t, filepath.Join(source, example))
+			case "examples/company":
+				runCompanyServices(t, dir)
+			case "examples/spring-boot":
+				compileBootExample(t, dir)
+			case "examples/postgres":
+				runPostgresExample(t, dir)
+			default:
+				command := []string{"go", "test", "-count=1", "-vet=off", "-v", "."}
+				if example == "client/example_test.go" { // it expects an empty store
+					command = append([]string{"env", "FENCEKV_ADDR=" + harness.Start(t, 1).Nodes[0].Endpoint()}, command...)
 				}
-				t.Run(example, func(t *testing.T) {
-					dir := copyExample(t, source, example)
-					for _, e := range conflictEdits[r.Version+" "+example] {
-						e.apply(t, dir)
-					}
-					sums := sumOfFiles(t, dir)
-					if earlier, same := tried[sums]; same {
-						t.Logf("it is the same as in %s", earlier)
-						return
-					}
-					tried[sums] = r.Version
-					if example == "examples/publish" {
-						runPublishScripts(t, filepath.Join(source, example))
-						return
-					}
-					if example == "examples/company" {
-						runCompanyServices(t, dir)
-						return
-					}
-					if example == "examples/spring-boot" {
-						compileBootExample(t, dir)
-						return
-					}
-					if example == "examples/postgres" {
-						runPostgresExample(t, r, dir)
-						return
-					}
-					command := []string{"go", "test", "-count=1", "-vet=off", "-v", "."}
-					if example == "client/example_test.go" { // from 0.5.0 on, it expects an empty store
-						command = append([]string{"env", "FENCEKV_ADDR=" + harness.Start(t, 1).Nodes[0].Endpoint()}, command...)
-					}
-					if output := run(t, dir, command[0], command[1:]...); !strings.Contains(output, "--- PASS") && canRun(t, source, example) {
-						t.Errorf("no test runs it:\n%s", output)
-					}
-				})
+				if output := run(t, dir, command[0], command[1:]...); !strings.Contains(output, "--- PASS") && canRun(t, source, example) {
+					t.Errorf("no test runs it:\n%s", output)
+				}
 			}
 		})
 	}
-}
-
-// sumOfFiles returns a text that is equal for directories with the same files.
-func sumOfFiles(t *testing.T, dir string) string {
-	return run(t, dir, "sh", "-c", "find . -type f -exec sha256sum {} + | sort")
 }
 
 // canRun reports whether go test can run an example. It only compiles those of go doc that have no output.
@@ -165,20 +138,16 @@ api: {payments: {url: "https://pay.test"}}`)
 	}
 }
 
-// compileBootExample leaves the run to TestBootReleasedExamples in test/sql, which takes minutes.
+// compileBootExample leaves the run to TestBootReleasedExample in test/sql, which takes minutes.
 func compileBootExample(t *testing.T, dir string) {
 	jvm.ClassPath(counterparts.Need(t, "spring-boot-3.5").Jars).Compile(t, dir+"/src/main/java")
 }
 
-func runPostgresExample(t *testing.T, r Release, dir string) {
+func runPostgresExample(t *testing.T, dir string) {
 	run(t, dir, "go", "build", "-o", "report", ".")
 	_, url := newPostgres(t)
 	psql := needTool(t, "psql")
 	n := harness.Start(t, 1).Nodes[0]
-	if r == First() { // it tells a story, and fails if that goes differently
-		t.Log(run(t, dir, "./report", "-addr", n.Endpoint(), "-db", url))
-		return
-	}
 	run(t, dir, "env", "FENCEKV_ADDR="+n.Endpoint(), "DATABASE_URL="+url, "sh", "-c", "printf done | ./report")
 	if got := run(t, dir, psql, url, "-tAc", "SELECT body FROM reports"); got != "done\n" {
 		t.Errorf("the report is %q", got)

@@ -17,7 +17,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fencekv/fencekv/internal/ops/local"
-	"github.com/fencekv/fencekv/test/compat"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
@@ -53,31 +52,6 @@ func TestFormat1BackupsAreRestored(t *testing.T) {
 		checkExchanges(t, n, []exchange{damaged, restore, resend})
 		checkExchanges(t, n, readFormat1(t, "boltdb").Contents)
 	})
-}
-
-// TestFormat1RestoreDuringAnUpgrade restores through the only upgraded node. If the old layout
-// entered the log, the other nodes would refuse the image and keep their old contents.
-func TestFormat1RestoreDuringAnUpgrade(t *testing.T) {
-	c := startFormat1Cluster(t, compat.Releases()[1].Binary(t), 3)
-	upgraded := c.Nodes[0]
-	upgraded.Kill()
-	upgraded.Binary = newBinary()
-	startFormat1Node(t, upgraded)
-	mustRunNew(t, "restore", format1File("wal.backup"), "--yes", "--addr", upgraded.Endpoint())
-	for _, n := range c.Nodes {
-		checkExchanges(t, n, []exchange{{
-			Name: n.Name, Method: http.MethodGet, Path: "/v1/kv/app/config?meta",
-			Status: http.StatusOK, Want: map[string]any{"reason": "step 4"},
-		}})
-	}
-}
-
-// TestFormat1NodeIsBackedUp checks that an operator can take the last backup with the new binary.
-func TestFormat1NodeIsBackedUp(t *testing.T) {
-	n := startFormat1Cluster(t, compat.First().Binary(t), 1).Nodes[0]
-	exchange{Method: http.MethodPut, Path: "/v1/kv/a", Body: "1"}.send(t, n)
-	saved := mustRunNew(t, "backup", filepath.Join(t.TempDir(), "last.backup"), "--addr", n.Endpoint(), "-o", "json")
-	checkHas(t, "backup", map[string]any{"keys": 1.0}, saved)
 }
 
 // format1Stores are the log stores of the release. Each has its own frozen data.

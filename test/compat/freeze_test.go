@@ -4,12 +4,12 @@ package compat
 
 import (
 	"flag"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
+
+	"github.com/fencekv/fencekv/test/compat/frozen"
 )
 
 var freeze = flag.Bool("freeze", false, "write the frozen files of the releases that have none")
@@ -20,17 +20,12 @@ func TestFreeze(t *testing.T) {
 	if !*freeze {
 		t.Skip("only make campaign NAME=freeze runs it")
 	}
-	added := slices.DeleteFunc(Releases(), func(r Release) bool { return exists(r.namesFile()) })
+	added := slices.DeleteFunc(sameFormat(), func(r Release) bool { return exists(r.file(frozen.AnswersFile)) })
 	if kept := freezeKeptFiles(t); len(added)+kept == 0 {
 		t.Fatal("every release has its frozen files, and they are never written again. Add the new release to Releases first")
 	}
 	for _, r := range added {
-		names := slices.Sorted(maps.Keys(listAllNames(t, build{r.Source(t), r.Binary(t)})))
-		if slices.Contains(sameFormat(), r) {
-			freezeData(t, r)
-		}
-		check(t, os.MkdirAll(filepath.Dir(r.namesFile()), 0o755))
-		check(t, os.WriteFile(r.namesFile(), []byte(strings.Join(names, "\n")+"\n"), 0o644))
+		freezeData(t, r)
 	}
 }
 

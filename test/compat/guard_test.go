@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
-	"testing"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/kit/harness"
@@ -29,15 +28,11 @@ type guard struct {
 	refusal       string   // what a late holder gets
 }
 
-// upgradeGuard runs this build's holders on the release's guard, upgrades that, and then runs the release's
-// holders on it. A holder of the release keeps writing through the upgrade.
+// upgradeGuard runs this build's holders on the release's guard, upgrades that, and then runs the last
+// release's holders on it. A holder of the last release keeps writing through the upgrade.
 func upgradeGuard(g guard) {
-	builtBy := g.release
-	if testing.Short() {
-		builtBy = Last() // the only one that this run builds
-	}
-	old := builtBy.Binary(g.t)
-	withOldJar, withNewJar := builtBy.javaPrograms(g.t)
+	old := Last().Binary(g.t)
+	withOldJar, withNewJar := Last().javaPrograms(g.t)
 	command := func(binary string) []string { return append([]string{binary}, g.locked(g.insert())...) }
 
 	former := []string{"--addr", harness.Start(g.t, 1).Nodes[0].Endpoint()}

@@ -14,23 +14,17 @@ import (
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
-// needEarlierBinaries matches the tests that are only about the binaries of releases before the last.
-const needEarlierBinaries = "^Test(UpgradeFromEarlierReleases|Format1(RestoreDuringAnUpgrade|NodeIsBackedUp|" +
-	"DirectoriesAreMigrated|MigrationIsFinishedByTheNode|ClusterIsUpgraded))$"
+// needFirstBinary matches the tests that build the first release.
+const needFirstBinary = "^TestFormat1(DirectoriesAreMigrated|MigrationIsFinishedByTheNode|ClusterIsUpgraded)$"
 
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if leftOut := flag.Lookup("test.skip").Value; testing.Short() {
-		_ = leftOut.Set(strings.TrimSuffix(needEarlierBinaries+"|"+leftOut.String(), "|")) // it takes any text
+		_ = leftOut.Set(strings.TrimSuffix(needFirstBinary+"|"+leftOut.String(), "|")) // it takes any text
 	}
 	code := harness.Run(m)
 	stopPostgres()
 	os.Exit(code)
-}
-
-// toBuild returns those of the releases that this run builds from the history. With -short, that is the last.
-func toBuild(releases []Release) []Release {
-	return slices.DeleteFunc(releases, func(r Release) bool { return testing.Short() && r != Last() })
 }
 
 // releasesSince returns a release and all later ones.
@@ -45,8 +39,6 @@ func sameFormat() []Release {
 
 // file returns the path of a file with frozen data.
 func (r Release) file(name string) string { return filepath.Join("testdata", r.Commit, name) }
-
-func (r Release) namesFile() string { return filepath.Join("testdata", "names", r.Commit+".txt") }
 
 // thisBuild returns the path of the binary under test.
 func thisBuild() string { return os.Getenv(harness.BinaryVariable) }

@@ -3,7 +3,6 @@
 package compat
 
 import (
-	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -61,65 +60,6 @@ func complete(t *testing.T, b build, command []string, typed string) (words []st
 		}
 	}
 	return words
-}
-
-// findCommands returns those of the wanted commands and flags that a build has. It tries them out,
-// because old ones may be hidden from the help and the Tab key.
-func findCommands(t *testing.T, b build, wanted []string) names {
-	flagsOf := map[string][]string{}
-	for _, name := range wanted {
-		switch kind, command, _ := strings.Cut(name, " "); kind {
-		case "command":
-			flagsOf[command] = append(flagsOf[command], "--help")
-		case "flag":
-			words := strings.Fields(command)
-			command = strings.Join(words[:len(words)-1], " ")
-			flagsOf[command] = append(flagsOf[command], words[len(words)-1])
-		}
-	}
-	found, helps := names{}, map[string]string{}
-	for _, command := range slices.Sorted(maps.Keys(flagsOf)) { // parents first
-		words := strings.Fields(command)
-		help, flags := tryFlags(t, b, words, flagsOf[command])
-		if helps[command] = help; help == "" || command != "" && help == helps[strings.Join(words[:len(words)-1], " ")] {
-			continue
-		}
-		found.add("command", command)
-		for _, flag := range flags {
-			found.add(slices.Concat([]string{"flag"}, words, []string{flag})...)
-		}
-	}
-	return found
-}
-
-// tryFlags returns the help of a command, and those of the flags that it has.
-func tryFlags(t *testing.T, b build, command, flags []string) (help string, have []string) {
-	try := func(flags ...string) (string, error) {
-		args := slices.Clone(command)
-		for _, flag := range flags {
-			args = append(args, flag+"=0") // fits numbers, durations, booleans and text
-		}
-		if len(command) != 2 || command[0] != "completion" { // its shell is an argument, and a script does no harm
-			args = append(args, "--help")
-		}
-		output, err := exec.Command(b.binary, args...).Output()
-		return string(output), err
-	}
-	if help, err := try(flags...); err == nil {
-		return help, flags
-	}
-	help, err := try()
-	if err != nil {
-		return "", nil
-	}
-	listed := complete(t, b, command, "-")
-	return help, slices.DeleteFunc(flags, func(flag string) bool {
-		if slices.Contains(listed, flag) {
-			return false
-		}
-		_, err := try(flag)
-		return err != nil
-	})
 }
 
 // isCommand relies on a command having another help than its parent.

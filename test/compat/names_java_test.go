@@ -12,10 +12,6 @@ import (
 // listJava lists the types and signatures of the compiled client.
 func listJava(t *testing.T, b build) names {
 	sources := filepath.Join(b.source, "clients/java/src/main/java")
-	if !exists(sources) {
-		return nil
-	}
-	thisJavaClient(t) // skips a quick run without a JDK
 	client := jvm.ClassPath{}.Compile(t, sources)
 	program := jvm.ClassPath{}.Compile(t, "testdata/programs/Names.java")
 	return lines(run(t, ".", "env", append(program, client...).Command("Names", client[0]).Args...))

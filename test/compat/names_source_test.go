@@ -94,18 +94,12 @@ func listCodes(t *testing.T, b build) names {
 
 func listPython(t *testing.T, b build) names {
 	client := filepath.Join(b.source, "clients/python/src")
-	if !exists(client) {
-		return nil
-	}
 	return lines(run(t, ".", "env", "PYTHONPATH="+client, needTool(t, "python3"), "-B", "testdata/programs/names.py"))
 }
 
 // listJavaScript reads the type declarations. test/clients checks that they fit the module.
 func listJavaScript(t *testing.T, b build) names {
 	declarations := filepath.Join(b.source, "clients/javascript/fencekv.d.ts")
-	if !exists(declarations) {
-		return nil
-	}
 	tsc, err := filepath.EvalSymlinks(needTool(t, "tsc"))
 	check(t, err)
 	return lines(run(t, ".", needTool(t, "node"), "testdata/programs/names.cjs", filepath.Join(tsc, "../.."), declarations))
@@ -133,9 +127,6 @@ func lines(text string) names {
 // inspect visits the syntax of the Go files under some directories of a build, except for tests.
 func inspect(t *testing.T, b build, dirs []string, visit func(ast.Node)) {
 	for _, dir := range dirs {
-		if !exists(filepath.Join(b.source, dir)) {
-			continue
-		}
 		check(t, filepath.WalkDir(filepath.Join(b.source, dir), func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err

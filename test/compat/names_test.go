@@ -4,7 +4,6 @@ package compat
 
 import (
 	"maps"
-	"os"
 	"path"
 	"slices"
 	"strings"
@@ -20,65 +19,65 @@ type names map[string]bool
 
 func (n names) add(words ...string) { n[strings.Join(words, " ")] = true }
 
-// listers find all names of a build. The key says which kinds.
-var listers = map[string]func(*testing.T, build) names{
-	"command flag":                 listCommands,
-	"variable exit field json":     listSourceNames,
-	"setting":                      listSettings,
-	"code":                         listCodes,
-	"route parameter metric label": listServerNames,
-	"python":                       listPython,
-	"javascript":                   listJavaScript,
-	"java":                         listJava,
-	"alert":                        listAlerts,
+// comparison returns the names of the release that this build lacks, or has changed.
+type comparison func(t *testing.T, released, today build) []string
+
+// comparisons has the kinds of names as its keys.
+var comparisons = map[string]comparison{
+	"command flag":                 missing(listCommands),
+	"variable exit field json":     missing(listSourceNames),
+	"setting":                      missing(listSettings),
+	"code":                         missing(listCodes),
+	"route parameter metric label": missing(listServerNames),
+	"python":                       missing(listPython),
+	"javascript":                   missing(listJavaScript),
+	"java":                         missing(listJava),
+	"alert":                        missing(listAlerts),
+	"go":                           compareGoAPI,
+	"typescript":                   compareTypeScript,
 }
 
-func listAllNames(t *testing.T, b build) names {
-	all := names{}
-	for _, list := range listers {
-		maps.Copy(all, list(t, b))
-	}
-	return all
-}
-
-// TestNames looks for every name that a release had. If this fails, somebody's script, dashboard or
-// program breaks. Keep the old name beside the new one. It may be hidden from the help.
+// TestNames compares the public names with those of the last release. If this fails, somebody's script,
+// dashboard or program breaks. Keep the name, or add it to breaks and to the changelog.
 func TestNames(t *testing.T) {
-	newest := map[string]Release{} // that had the name
-	for _, r := range Releases() {
-		text, err := os.ReadFile(r.namesFile())
-		if err != nil {
-			t.Fatalf("%v. For a new release, run make campaign NAME=freeze", err)
-		}
-		for name := range lines(string(text)) {
-			newest[name] = r
-		}
+	released, today := build{Last().Source(t), Last().Binary(t)}, build{Root(t), thisBuild()}
+	var listed []string
+	for _, b := range breaks {
+		listed = append(listed, b.names...)
 	}
-	wanted := slices.Sorted(maps.Keys(newest))
-	finders := maps.Clone(listers)
-	finders["command flag"] = func(t *testing.T, b build) names { return findCommands(t, b, wanted) }
-	for kinds, find := range finders {
+	for kinds, compare := range comparisons {
 		t.Run(kinds, func(t *testing.T) {
-			now := find(t, build{Root(t), thisBuild()})
-			for _, name := range wanted {
-				kind, _, _ := strings.Cut(name, " ")
-				if slices.Contains(strings.Fields(kinds), kind) && !now[name] && !excepted(newest[name], name) {
-					t.Errorf("gone since %s: %s", newest[name].Version, name)
+			broken := compare(t, released, today)
+			for _, name := range broken {
+				if !slices.ContainsFunc(listed, func(pattern string) bool { return matches(pattern, name) }) {
+					t.Errorf("not a listed break: %s", name)
+				}
+			}
+			for _, pattern := range listed {
+				kind, _, _ := strings.Cut(pattern, " ")
+				isBroken := slices.ContainsFunc(broken, func(name string) bool { return matches(pattern, name) })
+				if slices.Contains(strings.Fields(kinds), kind) && !isBroken {
+					t.Errorf("listed as a break, but unchanged: %s", pattern)
 				}
 			}
 		})
 	}
 }
 
-// excepted reports whether a difference from a release is in the list of exceptions.
-func excepted(r Release, what string) bool {
-	flat := strings.NewReplacer("/", "|") // so that a star matches slashes, too
-	for _, e := range exceptions[r.Version] {
-		for _, pattern := range e.patterns {
-			if matches, _ := path.Match(flat.Replace(pattern), flat.Replace(what)); matches {
-				return true
-			}
+// missing compares the names that list finds in each build.
+func missing(list func(*testing.T, build) names) comparison {
+	return func(t *testing.T, released, today build) []string {
+		had, has := list(t, released), list(t, today)
+		if len(had) == 0 {
+			t.Fatal("found no names in the release")
 		}
+		return slices.DeleteFunc(slices.Sorted(maps.Keys(had)), func(name string) bool { return has[name] })
 	}
-	return false
+}
+
+// matches lets a star match slashes, too.
+func matches(pattern, name string) bool {
+	flat := strings.NewReplacer("/", "|")
+	same, _ := path.Match(flat.Replace(pattern), flat.Replace(name)) // a bad pattern matches nothing, which fails the test
+	return same
 }

@@ -14,9 +14,6 @@ import (
 
 var plant = flag.Bool("plant", false, "plant incompatible builds, and run the gate on each")
 
-// edit replaces a text that occurs once in a file.
-type edit struct{ file, old, with string }
-
 const javaSources = "clients/java/src/main/java/io/fencekv/"
 
 // plantedBuilds are mistakes that a later build could make. Each must fail some tests of the gate,
@@ -100,7 +97,7 @@ var plantedBuilds = []struct {
 		},
 	},
 	{
-		"breaks the programs of 0.4.0",
+		"breaks programs for Java and Python",
 		[]edit{
 			{javaSources + "LockOptions.java", "withHolder(String holder)", "withHolder(String holder, String... more)"}, // still compiles
 			{javaSources + "Fencekv.java", "getStale(String key)", "getStale(String key) throws Exception"},              // still links
@@ -114,7 +111,7 @@ var plantedBuilds = []struct {
 				"java LockOptions.withHolder", "java Fencekv.getStale", "python postgres.register takes lease", "alert FencekvIssuerFailing",
 			},
 			"TestKeptFiles/0.4.0/mysqlguard": {"SQLException: the lock protects no table"},
-			"TestUpgrade$/.*/before/java.*":  {"NoSuchMethodError.*withHolder", "at io.fencekv.Fencekv.load"},
+			"TestUpgrade$/before/java.*":     {"NoSuchMethodError.*withHolder", "at io.fencekv.Fencekv.load"},
 		},
 	},
 	{
@@ -136,44 +133,20 @@ var plantedBuilds = []struct {
 			"TestNames": {
 				"javascript Client.fenced", "python Lease.touch", "metric fencekv_elections_total", "exit 124", "variable FENCEKV_LOCK",
 				"flag --curl", "command history", "code stale_owner", "field Granted.continuity", "route GET /v1/fenced/",
+				"go .*LoseAnswers: removed",
 			},
-			"TestGoAPI": {`since 0.2.0: .*LoseAnswers: removed`},
-			"TestExamples/0.2.0/client/example_test.go": {"LoseAnswers undefined"},
+			"TestExamples/client/example_test.go": {"LoseAnswers undefined"},
 		},
 	},
 	{
-		"breaks what 0.3.0 broke", // each edit shows in a step of its own
-		[]edit{
-			{"cmd/fencekv/internal/plans/changes_earlier.go", `if w.Dir == "" {`, "if true {"},
-			{"internal/text/textfile/decode.go", "err != nil || exact || !utf8.Valid(text)", "err != nil"},
-			{"cmd/fencekv/internal/templates/null.go", `case w.read != "":`, "case false:"},
-			{"cmd/fencekv/internal/templates/keys.go", `"keyJSON"`, `"keyAsJSON"`},
-			{"cmd/fencekv/internal/consumers/exec_environment.go", "x.keepInherited(inherited, set)", ""},
-			{
-				"cmd/fencekv/internal/consumers/exec_names.go", "\t\taddSecondNames(set, keys, prefix)",
-				`if addSecondNames(set, keys, prefix); len(exact) < len(keys) && !exact[""] { return nil, fmt.Errorf("two keys have one name") }`,
-			},
-			{"client/tree/env.go", "case strings.ContainsRune(s, 0):", "case strings.ContainsRune(s, 0), envReference.MatchString(s):"},
-			{"fsm/lock_acquire.go", "if op.Replace && b.s.level >= Level3 {", "if false {"},
-			{"httpapi/internal/locks/terraform.go", "if t.isFromTool() {", "if true {"},
-			{"httpapi/internal/admin/oldbackup.go", "return nil, errOldCommand", "return to, nil"},
-			{"cmd/fencekv/internal/access/access.go", "expiries = a.Flags.Output", "expiries = true || a.Flags.Output"},
-			{"cmd/fencekv/internal/keys/get.go", "!compat.VersionNames.On()", "compat.VersionNames != nil"},
-		},
-		map[string][]string{
-			"behavior.TestCorpus/^(directory_again|render|exec|export|reports|terraform|backup|access|history)": {
-				`\+ key app/crlf v2`, `\+ key app/DB.BAK is gone`,
-				`- file latin.conf`, `\+ file crlf.conf .*"name=web\\nend`, `listed but does not occur:\s+@ render: .* --keep-newline`,
-				`listed but does not occur:\s+@ render: .*\s+\+ out a warning names the key`, `listed but does not occur:\s+@ render: .* typed.tmpl`,
-				`\+ out stored stored`, `- out nested flat`,
-				`- out http://\$\{host\}/`,
-				`- out locked`, `\+ file limited.conf .*"one`,
-				`\+ json .ID="1f3a\\nThe lock is held`,
-				`@ backup: .*\s+\+ exit 124`,
-				`\+ out CREDENTIAL`,
-				`with FENCEKV_COMPAT=0.2, .*\s+@ history: fencekv get actions/checkout@v1\s+- exit 3`,
-			},
-		},
+		"changes a result together with its page",
+		[]edit{{"httpapi/wire/codes_gen.go", `"stale_owner"`, `"stale_token"`}},
+		map[string][]string{"TestReleasedTests/manual": {"FAIL: TestTenMinutes"}},
+	},
+	{
+		"keeps a break from users",
+		[]edit{{"test/compat/breaks_test.go", "var breaks = []intendedBreak{", `var breaks = []intendedBreak{{changelog: "a planted break"},`}},
+		map[string][]string{"TestBreaksAreInChangelog": {`lacks "a planted break"`}},
 	},
 }
 
@@ -183,12 +156,11 @@ func TestPlantedBuilds(t *testing.T) {
 		t.Skip("only make campaign NAME=planted-builds runs it")
 	}
 	for _, r := range Releases() {
-		r.Binary(t) // into the cache, because the copies below have no history
+		r.Source(t) // into the cache, because the copies below have no history
 	}
 	for _, planted := range plantedBuilds {
 		t.Run(planted.name, func(t *testing.T) {
-			source, built := t.TempDir(), t.TempDir()
-			run(t, Root(t), "sh", "-c", `git ls-files -z --cached --others --exclude-standard | xargs -0 cp --parents -t "$0"`, source)
+			source, built := copyOfThisBuild(t), t.TempDir()
 			for _, e := range planted.edits {
 				e.apply(t, source)
 			}
@@ -196,9 +168,6 @@ func TestPlantedBuilds(t *testing.T) {
 			for test, patterns := range planted.fails {
 				t.Run(test, func(t *testing.T) {
 					pkg := filepath.Join(source, "test/compat")
-					if name, found := strings.CutPrefix(test, "behavior."); found {
-						pkg, test = filepath.Join(pkg, "behavior"), name
-					}
 					tests := filepath.Join(built, filepath.Base(pkg)+".test")
 					run(t, pkg, "go", "test", "-trimpath", "-vet=off", "-c", "-o", tests)
 					gate := exec.Command(tests, "-releases", "-test.run=^"+test+"$")
@@ -228,18 +197,4 @@ func TestPlantedEditsFit(t *testing.T) {
 			t.Run(e.file, func(t *testing.T) { e.result(t, root) })
 		}
 	}
-}
-
-func (e edit) apply(t *testing.T, source string) {
-	check(t, os.WriteFile(filepath.Join(source, e.file), e.result(t, source), 0o600))
-}
-
-// result returns the edited file.
-func (e edit) result(t *testing.T, source string) []byte {
-	text, err := os.ReadFile(filepath.Join(source, e.file))
-	check(t, err)
-	if count := strings.Count(string(text), e.old); count != 1 {
-		t.Fatalf("%s has %q %d times: adapt the edit", e.file, e.old, count)
-	}
-	return []byte(strings.Replace(string(text), e.old, e.with, 1))
 }

@@ -26,10 +26,8 @@ func runPrograms(t *testing.T, r Release, variables []string, prefix string) {
 		"python":     {"PYTHONPATH=clients/python/src", needTool(t, "python3"), "-B", dir + "/worker.py"},
 		"javascript": {"CLIENT=" + source + "/clients/javascript/fencekv.js", needTool(t, "node"), dir + "/worker.mjs"},
 	}
-	if exists(filepath.Join(source, "clients/java")) {
-		withOldJar, withNewJar := r.javaPrograms(t)
-		commands["java"], commands["java-new-jar"] = withOldJar.Command("Worker").Args, withNewJar.Command("Worker").Args
-	}
+	withOldJar, withNewJar := r.javaPrograms(t)
+	commands["java"], commands["java-new-jar"] = withOldJar.Command("Worker").Args, withNewJar.Command("Worker").Args
 	for name, command := range commands {
 		t.Run(name, func(t *testing.T) {
 			if got := run(t, source, "env", slices.Concat(variables, command, []string{prefix + "/" + name + "/"})...); got != want {
@@ -70,6 +68,6 @@ func writeJavaRequest(d *desk) {
 }
 
 func useJavaRequest(d *desk) {
-	_, withNewJar := d.release.javaPrograms(d.t)
+	_, withNewJar := Last().javaPrograms(d.t)
 	d.same("the request", d.run("env", withNewJar.Command("SavedRequest", "read").Args...), "payment 7 store true\n")
 }

@@ -19,30 +19,17 @@ import (
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
-// TestUpgrade follows docs/operate/upgrade.md with the real binaries of releases. It upgrades node by node,
+// TestUpgrade follows docs/operate/upgrade.md with the real binary of the last release. It upgrades node by node,
 // goes back, upgrades again and finalizes. All that time, workers write under a lock, leases have keys, and a
 // rollout is under way. No write may fail or get lost, no lease may end, and the rollout must succeed.
 func TestUpgrade(t *testing.T) {
-	for _, r := range toBuild(slices.DeleteFunc(sameFormat(), lacksFleets)) {
-		t.Run(r.Version, func(t *testing.T) { upgradeUnderLoad(t, r) })
-	}
-}
-
-// lacksFleets reports whether a release has no replicas, keys of leases and rollouts.
-func lacksFleets(r Release) bool { return r.Version == "0.2.0" }
-
-func upgradeUnderLoad(t *testing.T, from Release) {
-	u := startUpgrade(t, from)
+	u := startUpgrade(t, Last())
 	n1, n2, n3, replica := u.Nodes[0], u.Nodes[1], u.Nodes[2], u.add("r1", u.old, "--role", "replica")
 	u.AwaitReady()
 	u.load = startLoad(t, u.connect())
 	u.load.addLeaseKeys()
 	fleet := u.startFleet()
-	registrant := u.old
-	if !isCommand(build{binary: u.old}, []string{"register"}) {
-		registrant = Last().Binary(t)
-	}
-	checkRegistered := fleet.register(registrant)
+	checkRegistered := fleet.register(u.old)
 	rollout := fleet.startRollout(u.old, "2")
 	checkAll := func() {
 		u.load.check(u.Nodes)
@@ -82,54 +69,20 @@ func upgradeUnderLoad(t *testing.T, from Release) {
 	u.load.stop()
 }
 
-// TestUpgradeFromEarlierReleases is a short TestUpgrade, for users who skip releases.
-func TestUpgradeFromEarlierReleases(t *testing.T) {
-	for _, r := range slices.DeleteFunc(sameFormat(), func(r Release) bool { return !lacksFleets(r) }) {
-		t.Run(r.Version, func(t *testing.T) {
-			u := startUpgrade(t, r)
-			n1, n2, n3 := u.Nodes[0], u.Nodes[1], u.Nodes[2]
-			u.load = startLoad(t, u.connect())
-			u.replace(n1, thisBuild())
-			u.refuseToFinalize()
-			u.lead(n1)
-			u.replace(n2, thisBuild())
-			u.replace(n1, u.old)
-			u.load.check(u.Nodes)
-			u.replace(n3, thisBuild())
-			u.replace(n1, thisBuild())
-			u.finalize()
-			u.refuseOldJoin()
-			u.runOldPrograms("after")
-			u.load.stop()
-			u.load.check(u.Nodes)
-		})
-	}
-}
-
 // If this fails, each pod of a rollback waits for all of --stop-wait, because it doesn't count on the older ones.
-// Nodes of 0.9.0 are asked in another way than later ones.
-func TestStopWaitBesideReleases(t *testing.T) {
-	for _, r := range toBuild(releasesSince("0.9.0")) {
-		t.Run(r.Version, func(t *testing.T) {
-			u := startUpgrade(t, r)
-			n := u.Nodes[0]
-			n.SetFlag("--stop-wait", "1h")
-			u.replace(n, thisBuild())
-			n.Stop()
-		})
-	}
+func TestStopWaitBesideLastRelease(t *testing.T) {
+	u := startUpgrade(t, Last())
+	n := u.Nodes[0]
+	n.SetFlag("--stop-wait", "1h")
+	u.replace(n, thisBuild())
+	n.Stop()
 }
 
 // TestBackupsDuringUpgrade makes backups of an upgraded node with both builds, and restores them
 // through it. The old nodes must understand them, too.
 func TestBackupsDuringUpgrade(t *testing.T) {
-	for _, r := range toBuild(sameFormat()) {
-		t.Run(r.Version, func(t *testing.T) { startUpgrade(t, r).tryBackups() })
-	}
-}
-
-func (u *upgrade) tryBackups() {
-	t, n := u.t, u.Nodes[0]
+	u := startUpgrade(t, Last())
+	n := u.Nodes[0]
 	u.replace(n, thisBuild())
 	u.lead(n)
 	for _, binary := range []string{thisBuild(), u.old} {

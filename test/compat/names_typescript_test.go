@@ -12,17 +12,15 @@ import (
 	"testing"
 )
 
-// TestTypeScriptDoubles uses a value of each type of the last release as one of today's type. If it
-// fails, somebody's test double no longer compiles. Make the new member optional.
-//
-// TestGoAPI does that for Go's interfaces, and TestNames for the abstract methods of Java.
-func TestTypeScriptDoubles(t *testing.T) {
+// compareTypeScript uses a value of each type of the release as one of today's type. After a finding,
+// somebody's test double no longer compiles. Make the new member optional.
+func compareTypeScript(t *testing.T, before, after build) (findings []string) {
 	declarationsOf := func(source string) string {
 		text, err := os.ReadFile(filepath.Join(source, "clients/javascript/fencekv.d.ts"))
 		check(t, err)
 		return string(text)
 	}
-	released, today := declarationsOf(Last().Source(t)), declarationsOf(Root(t))
+	released, today := declarationsOf(before.source), declarationsOf(after.source)
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"released.d.ts": released,
@@ -42,9 +40,10 @@ func TestTypeScriptDoubles(t *testing.T) {
 	}
 	for _, finding := range regexp.MustCompile(`(?m)^\S.*(\n .*)*`).FindAllString(string(output), -1) {
 		if !strings.HasPrefix(finding, "planted.ts") {
-			t.Errorf("since %s: %s", Last().Version, finding)
+			findings = append(findings, "typescript "+finding)
 		}
 	}
+	return findings
 }
 
 // doublesOf returns a function for each released type, which converts it to that of another module.
