@@ -5,7 +5,6 @@ package compat
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -35,9 +34,9 @@ func (u *upgrade) skipReleases() {
 	if u.from.Level > 1 {
 		u.load.addLeaseKeys()
 	}
-	late := harness.Decode[wire.Granted](t, n.Acquire(t, "job", nil, wire.Acquire{TTLMs: time.Hour.Milliseconds()}))
+	late := harness.Decode[wire.Granted](t, n.Acquire(t, "job", nil, wire.Acquire{Holder: "worker", TTLMs: time.Hour.Milliseconds()}))
 	harness.Decode[wire.Changed](t, n.Release(t, "job", nil, late.LeaseID))
-	held := harness.Decode[wire.Granted](t, n.Acquire(t, "job", nil, wire.Acquire{TTLMs: time.Hour.Milliseconds()}))
+	held := harness.Decode[wire.Granted](t, n.Acquire(t, "job", nil, wire.Acquire{Holder: "worker", TTLMs: time.Hour.Milliseconds()}))
 	c := u.connect()
 	defer c.Close()
 	checkAll := func(level uint64) {
@@ -47,12 +46,12 @@ func (u *upgrade) skipReleases() {
 		if got := n.Status(t).Level; got != level {
 			t.Fatalf("the cluster is at level %d, want %d", got, level)
 		}
-		if a := n.Acquire(t, "job", nil, wire.Acquire{TTLMs: 1000}); a.Problem().Code != wire.CodeLockHeld {
+		if a := n.Acquire(t, "job", nil, wire.Acquire{Holder: "worker", TTLMs: 1000}); a.Problem().Code != wire.CodeLockHeld {
 			t.Fatalf("another worker asks for the held lock: %s", a)
 		}
 		_, err := c.Put(context.Background(), "job", []byte("done"), client.Fence(held.Token))
 		check(t, err)
-		if a := n.Put(t, "job", "late", harness.Header{wire.HeaderToken: fmt.Sprint(late.Token)}); a.Status < http.StatusBadRequest {
+		if a := n.Put(t, "job", "late", harness.Header{wire.HeaderToken: fmt.Sprint(late.Token)}); a.Problem().Code != wire.CodeStaleOwner {
 			t.Fatalf("the earlier holder writes: %s", a)
 		}
 	}
