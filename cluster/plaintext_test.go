@@ -62,7 +62,7 @@ func TestNoPlaintextInFiles(t *testing.T) {
 				t.Errorf("the files with secrets (-want +got):\n%s", diff)
 			}
 			all := []string{
-				"identity.json", "incoming-*.fksnap", "raft/snapshots/*/meta.crc", "raft/snapshots/*/meta.json",
+				"identity.json", "incoming-*.fksnap", "raft/last-vote", "raft/snapshots/*/meta.crc", "raft/snapshots/*/meta.json",
 				"raft/snapshots/*/state.bin", "raft/snapshots/*/state.crc", "raft/stable.db", "raft/wal/*.wal",
 			}
 			if diff := cmp.Diff(all, slices.Sorted(maps.Keys(files))); diff != "" {

@@ -105,7 +105,7 @@ func (s *checkedStable) Set(key, value []byte) (err error) {
 	s.mu.Lock()
 	s.pairs[string(key)] = stored
 	s.mu.Unlock()
-	s.lostVote.update() // before anybody learns of a vote that the next start would miss
+	s.lostVote.update()
 	return nil
 }
 
@@ -156,9 +156,13 @@ func (s *checkedStable) read(key []byte) (stored []byte, err error) {
 	return bytes.Clone(stored), nil
 }
 
-// SetUint64 stores a number under key, durably.
+// SetUint64 stores a number under key, durably. A vote that the next start could miss is an error, but no fault.
 func (s *checkedStable) SetUint64(key []byte, value uint64) error {
-	return s.Set(key, binary.BigEndian.AppendUint64(nil, value))
+	err := s.Set(key, binary.BigEndian.AppendUint64(nil, value))
+	if err == nil && string(key) == keyVoteTerm {
+		return s.lostVote.guard(value)
+	}
+	return err
 }
 
 // GetUint64 returns the number of key, or raftboltdb.ErrKeyNotFound.

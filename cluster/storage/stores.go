@@ -29,8 +29,10 @@ import (
 // ErrDamaged is inside every error about bytes on disk that are not what was written.
 var ErrDamaged = errors.New("damaged")
 
-// RejoinAdvice tells the operator what to do with a data directory that must not vote again.
-const RejoinAdvice = "move the data directory away and rejoin"
+// RejoinAdvice tells the operator what to do with a data directory that must not vote again. Such a node
+// may not know whether it has any other members.
+const RejoinAdvice = "move the data directory away. If most voters still have their data, rejoin. " +
+	"Otherwise, as with a single node, restore a backup into a new cluster"
 
 // Keys in the stable store. Raft has others there.
 const (
@@ -161,6 +163,7 @@ func (s *Stores) Close() error {
 // Open opens the Raft state of a node, or creates it:
 //
 //	Dir/raft/stable.db   term, vote and our own records; its lock guards the whole directory
+//	Dir/raft/last-vote   see lastVoteFile
 //	Dir/raft/wal/        the log
 //	Dir/raft/snapshots/  the snapshots
 //
@@ -198,6 +201,12 @@ func (s *Stores) open(cfg Config) error {
 	if err := checkLogPresent(cfg, stable); err != nil {
 		return err
 	}
+	if err := checkSegmentList(cfg, stable); err != nil {
+		return err
+	}
+	if err := checkLastVote(cfg, stable); err != nil {
+		return err
+	}
 	coding, err := loadCoding(cfg, stable)
 	if err != nil {
 		return err
@@ -230,6 +239,9 @@ func (s *Stores) open(cfg Config) error {
 	if err := checkLogReaches(&checkedLog{inner: scan, name: log.name, fault: fault}, stable, snapshots, &s.recent.replay); err != nil {
 		return err
 	}
+	if err := removeUnlistedSegments(cfg, stable, files); err != nil {
+		return err
+	}
 	for _, dir := range cfg.dirs() {
 		if err := durable.SyncDir(dir); err != nil {
 			return err
@@ -245,7 +257,7 @@ func (s *Stores) open(cfg Config) error {
 
 	own.snapshots, snapshots.own, log.own, log.files, s.own = snapshots, own, own, files, own
 	snapshots.pace = s.Pace
-	own.lostVote = &lostVote{path: cfg.raftPath(lostVoteFile), own: own, stable: stable}
+	own.lostVote = &lostVote{path: cfg.raftPath(lostVoteFile), lastVote: cfg.raftPath(lastVoteFile), own: own, stable: stable}
 	stable.lostVote = own.lostVote
 	go watch.run()
 	s.recent.LogStore = watchedLog{inner: log, watch: watch}

@@ -106,8 +106,12 @@ func prepareWALTail(dir string, meta walMeta) error {
 		return nil
 	}
 	path := filepath.Join(dir, segment.FileName(*last))
+	end, _ := meta.stable.GetUint64([]byte(keyLogEnd))
 	data, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
+		if last.BaseIndex <= end {
+			return fmt.Errorf("%s is gone, but had entry %d when the node stopped: the log is %w; %s", path, end, ErrDamaged, RejoinAdvice)
+		}
 		return nil // crashed before the file was created; raft-wal creates it
 	}
 	if err != nil {
@@ -118,7 +122,7 @@ func prepareWALTail(dir string, meta walMeta) error {
 		return fmt.Errorf("%s is %w behind byte %d, and committed entries follow; %s", path, ErrDamaged, tail.end, RejoinAdvice)
 	}
 	next := last.BaseIndex + uint64(len(tail.entries))
-	if end, _ := meta.stable.GetUint64([]byte(keyLogEnd)); next <= end {
+	if next <= end {
 		return nil // the last batch is damaged, not incomplete. checkLogReaches says so
 	}
 	if err := tail.rewrite(path, data); err != nil {

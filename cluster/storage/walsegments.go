@@ -16,6 +16,10 @@ type walSegments struct {
 	checkSpace func() error // for the next segment
 }
 
+// List implements types.SegmentFiler. It names no file, because raft-wal only asks in order to delete those that its
+// list lacks, before anybody has checked that list. removeUnlistedSegments does that later.
+func (s walSegments) List() (map[uint64]uint64, error) { return nil, nil }
+
 // Open implements types.SegmentFiler. The index was the last thing written, so no older copy has it.
 func (s walSegments) Open(info types.SegmentInfo) (types.SegmentReader, error) {
 	reader, err := s.SegmentFiler.Open(info)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
-	"github.com/fencekv/fencekv/cluster/storage"
 )
 
 // ErrCopied means that another process runs as this node.
@@ -39,8 +38,8 @@ func (b Ban) Error() string {
 	case Recovering:
 		return "a recovery of this data directory did not come to its end: run fencekv recover again"
 	case Forked:
-		return fmt.Sprintf("this node's log contradicts the leader's at entry %d, as after a start of some nodes from old files; %s, "+
-			"or use `fencekv recover` if most voters say this", b.Index, storage.RejoinAdvice)
+		return fmt.Sprintf("this node's log contradicts the leader's at entry %d, as after a start of some nodes from old files; "+
+			"move the data directory away and rejoin, or use `fencekv recover` if most voters say this", b.Index)
 	}
 	return fmt.Sprintf("%v, at %s: only one copy of a data directory may run, so move this one away. "+
 		"A further node needs another name and an empty directory", ErrCopied, b.Address)
