@@ -151,7 +151,11 @@ func replay(s *storage.Stores) (lostState, error) {
 // running cluster. This node is the only member, and the cluster clock continues.
 func restoreInto(was lostState, self raftfix.Server, cluster string, least uint64, wall time.Time) (*fsm.State, *fsm.Restoration, error) {
 	at := fsm.Position{Index: was.Index, Term: was.Term + 1}
-	ops := []fsm.Op{&fsm.Raise{Level: fsm.KnownLevel()}, &fsm.FoundCluster{ClusterID: cluster}, &fsm.Configure{Settings: was.state.Settings()}}
+	var ops []fsm.Op
+	if level := was.state.Level(); level > fsm.Level1 { // not the newest, which would finalize an upgrade
+		ops = append(ops, &fsm.Raise{Level: level})
+	}
+	ops = append(ops, &fsm.FoundCluster{ClusterID: cluster}, &fsm.Configure{Settings: was.state.Settings()})
 	if m := was.state.Member(NameOf(self.ID)); m != nil && m.ServerID == string(self.ID) {
 		ops = append(ops, &fsm.SetMember{Member: *m})
 	}

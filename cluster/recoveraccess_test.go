@@ -28,3 +28,21 @@ func TestRecoverKeepsAccess(t *testing.T) {
 		t.Errorf("access control is on: %t, with %+v", s.AccessControl(), s.Counts())
 	}
 }
+
+// If this fails, a recovery finalizes an upgrade that nobody has finalized, and the release before can't
+// read the directory any more.
+func TestRecoverKeepsLevel(t *testing.T) {
+	for level := uint64(fsm.Level1); level <= fsm.KnownLevel(); level++ {
+		lost, err := fsm.NewBuilder(fsm.Header{Level: level, Settings: fsm.DefaultSettings()}).State()
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, _, err := restoreInto(lostState{state: lost}, raft.Server{ID: "n1-0"}, "new", 0, time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s.Level() != level {
+			t.Errorf("a cluster at level %d is recovered at level %d", level, s.Level())
+		}
+	}
+}
