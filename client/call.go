@@ -42,7 +42,8 @@ type Call struct {
 	GetBody func() (io.ReadCloser, int64, error)
 	// Sink replaces Answer.Body for large downloads. It is called with the body of each successful
 	// answer. An error from Sink ends the call, unless it was made with Retryable.
-	Sink func(io.Reader) error
+	Sink       func(io.Reader) error
+	beforeSink func(http.Header) // may be nil
 	// Endpoint sends the call only to this node. Default: the client chooses.
 	Endpoint string
 

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -66,13 +67,32 @@ func (c *Client) FinalizeUpgrade(ctx context.Context) (*wire.Finalized, error) {
 	return send[wire.Finalized](ctx, c, Call{Method: http.MethodPost, Path: wire.RouteFinalize, Wait: membersWait})
 }
 
-// Backup downloads a backup into save, which works like Call.Sink. It accepts Stale.
+// Backup downloads a backup into save, which works like Call.Sink. It accepts Stale. If the node encrypts its
+// scheduled backups, this one is an age file for the same keys.
 func (c *Client) Backup(ctx context.Context, save func(io.Reader) error, options ...ReadOption) error {
-	_, err := c.do(ctx, Call{
-		Method: http.MethodGet, Path: wire.RouteBackup, Query: readQuery(options), Sink: save, Wait: transferWait,
-		Header: http.Header{"Accept": {wire.TypeBytes}}, // any format, so the node never takes this for the command of 0.2.0
-	})
+	op := backupCall(wire.TypeEncryptedBackup+", "+wire.TypeBytes, options)
+	op.Sink = save
+	_, err := c.do(ctx, op)
 	return err
+}
+
+// PlainBackup is Backup for a file that is never encrypted. save also gets the public keys for which Backup would
+// have encrypted it.
+func (c *Client) PlainBackup(ctx context.Context, save func(backup io.Reader, recipients []string) error, options ...ReadOption) error {
+	var recipients []string
+	op := backupCall(wire.TypeBytes, options)
+	op.beforeSink = func(h http.Header) {
+		recipients = strings.Fields(strings.ReplaceAll(h.Get(wire.HeaderRecipients), ",", " "))
+	}
+	op.Sink = func(backup io.Reader) error { return save(backup, recipients) }
+	_, err := c.do(ctx, op)
+	return err
+}
+
+func backupCall(accept string, options []ReadOption) Call {
+	return Call{
+		Method: http.MethodGet, Path: wire.RouteBackup, Query: readQuery(options), Header: http.Header{"Accept": {accept}}, Wait: transferWait,
+	}
 }
 
 // RestoreSource is a backup, and how to restore it.
@@ -80,6 +100,10 @@ type RestoreSource struct {
 	Open     func() (io.ReadCloser, int64, error) // returns the backup and its length, once for each try
 	Access   bool                                 // also add the principals and secrets of the backup
 	MinEpoch uint64                               // the lowest epoch for new tokens
+
+	// A backup is refused if its cluster had a protection that this one lacks, unless one of these allows it.
+	AllowOpen      bool // access control
+	AllowPlainDisk bool // encrypted disks
 }
 
 // Restore replaces the store's contents with a backup. All locks end, and all tokens become stale. It
@@ -104,8 +128,15 @@ func restore[T any](ctx context.Context, c *Client, q url.Values, from RestoreSo
 	if from.Access {
 		q.Set("access", "true")
 	}
+	header := http.Header{"Content-Type": {wire.TypeBytes}}
+	if from.AllowOpen {
+		header.Add(wire.HeaderPrefer, wire.PreferAllowOpen)
+	}
+	if from.AllowPlainDisk {
+		header.Add(wire.HeaderPrefer, wire.PreferAllowPlainDisk)
+	}
 	return send[T](ctx, c, Call{
-		Method: http.MethodPost, Path: wire.RouteRestore, Query: q, Header: http.Header{"Content-Type": {wire.TypeBytes}},
+		Method: http.MethodPost, Path: wire.RouteRestore, Query: q, Header: header,
 		GetBody: from.Open, Wait: transferWait, WithRequestID: true, RequestID: opts.requestID, RequestBase: opts.requestBase,
 	})
 }

@@ -226,6 +226,9 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint nodes.Target, t
 		if op.Endpoint == "" {
 			c.nodes.Learn(endpoint, a.Header.Get(wire.HeaderStore), "")
 		}
+		if op.beforeSink != nil {
+			op.beforeSink(a.Header)
+		}
 		return a, op.Sink(response.Body)
 	}
 	switch form := a.Header.Get("Content-Type"); {
@@ -366,7 +369,7 @@ func (c *Client) request(ctx context.Context, op *Call, endpoint, token string) 
 		request.Header.Set(wire.HeaderRequestID, requestIDHeader(op.RequestID))
 	}
 	if op.mayBeSlow() {
-		request.Header.Set(wire.HeaderPrefer, preferHeartbeat)
+		request.Header.Add(wire.HeaderPrefer, preferHeartbeat)
 	}
 	if op.RequestBase != nil {
 		request.Header.Set(wire.HeaderRequestBase, wire.FormatNumber(*op.RequestBase))

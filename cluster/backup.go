@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"iter"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -20,12 +18,7 @@ import (
 	"github.com/fencekv/fencekv/internal/sys/bulk"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/internal/trouble"
-	"github.com/fencekv/fencekv/snapshot"
 )
-
-// WriteBackup writes s to w as a file for Restore. The store continues meanwhile, because a State
-// does not change.
-func WriteBackup(w io.Writer, s *fsm.State) (snapshot.Info, error) { return snapshot.WriteBackup(w, s) }
 
 // BackupPlan says where and how often a node makes backups. Each node makes its own.
 type BackupPlan struct {
@@ -33,8 +26,8 @@ type BackupPlan struct {
 	Interval time.Duration // between two backups, at least 1 s
 	Keep     int           // how many of the newest to keep
 
-	// Recipients are the public keys for which backups are encrypted. A node with Config.Keys adds the
-	// first of those. Without any, backups are plain.
+	// Recipients are the public keys for which backups are encrypted, also those that callers download. A
+	// node with Config.Keys adds the first of those. Without any, backups are plain.
 	Recipients []*age.X25519Recipient
 
 	// Copy puts a backup somewhere else. If it is set, a backup counts only once Copy has succeeded.
@@ -81,15 +74,16 @@ type BackupStatus struct {
 
 // backups saves the contents of the store to files, as the plan says.
 type backups struct {
-	plan     BackupPlan                         // its recipients include the node's own key
-	keys     *keyfile.Keys                      // of an encrypted node, or nil
-	node     string                             // its name
-	state    func() (*fsm.State, time.Duration) // Node.Stale
-	wall     func() time.Time
-	log      hclog.Logger
-	troubles *trouble.Set
-	pace     *bulk.Pace // the directory may be on the disk of the log
-	status   atomic.Pointer[BackupStatus]
+	plan       BackupPlan
+	protection BackupProtection
+	keys       *keyfile.Keys                      // of an encrypted node, or nil
+	node       string                             // its name
+	state      func() (*fsm.State, time.Duration) // Node.Stale
+	wall       func() time.Time
+	log        hclog.Logger
+	troubles   *trouble.Set
+	pace       *bulk.Pace // the directory may be on the disk of the log
+	status     atomic.Pointer[BackupStatus]
 
 	// Owned by the goroutine of run.
 	started bool           // the directory was searched for newest
@@ -110,12 +104,11 @@ var (
 )
 
 func newBackups(cfg Config, node string, state func() (*fsm.State, time.Duration), log hclog.Logger, troubles *trouble.Set) *backups {
-	plan := cfg.Backups
-	if cfg.Keys != nil {
-		plan.Recipients = append(slices.Clip(plan.Recipients), cfg.Keys.Recipient())
+	b := &backups{
+		plan: cfg.Backups, protection: cfg.backupProtection(), keys: cfg.Keys,
+		node: node, state: state, wall: cfg.Wall, log: log, troubles: troubles,
 	}
-	b := &backups{plan: plan, keys: cfg.Keys, node: node, state: state, wall: cfg.Wall, log: log, troubles: troubles}
-	b.status.Store(&BackupStatus{Interval: plan.Interval, Encrypted: len(plan.Recipients) > 0})
+	b.status.Store(&BackupStatus{Interval: b.plan.Interval, Encrypted: len(b.protection.Recipients) > 0})
 	return b
 }
 
@@ -192,10 +185,10 @@ func (b *backups) copyNewest(ctx context.Context) error {
 // save makes a backup of a state that has every write acknowledged before the time current.
 func (b *backups) save(state *fsm.State, current time.Time) error {
 	f := backupdir.File{Path: filepath.Join(b.plan.Dir, backupdir.Name(b.node, current, state.Revision())), Node: b.node, At: current.UTC()}
-	if len(b.plan.Recipients) > 0 {
+	if len(b.protection.Recipients) > 0 {
 		f.Path += backupdir.AgeExtension
 	}
-	if err := saveBackup(&f, state, b.plan.Recipients, b.pace); err != nil {
+	if err := saveBackup(&f, state, b.protection, b.pace); err != nil {
 		return err
 	}
 	keep := b.plan.Keep

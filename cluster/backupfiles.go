@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"filippo.io/age"
-
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/state/backupdir"
 	"github.com/fencekv/fencekv/internal/state/backupfile"
@@ -54,7 +52,7 @@ func (b *backups) findNewest(clusterID string) backupdir.File {
 		return backupdir.File{}
 	}
 	newest := files[len(files)-1]
-	if !slices.Equal(newest.Label.Keys, backupfile.ShortKeys(b.plan.Recipients...)) {
+	if !slices.Equal(newest.Label.Keys, backupfile.ShortKeys(b.protection.Recipients...)) {
 		b.log.Info("the keys for backups have changed, so a new one is due", "file", newest.Path)
 		return backupdir.File{}
 	}
@@ -84,7 +82,8 @@ func (b *backups) removeOld(keep int) error {
 		files = slices.Concat(files[i:i+1], files[:i], files[i+1:])
 	}
 	for _, f := range files[:max(0, len(files)+1-keep)] {
-		err = errors.Join(err, b.pace.Remove(f.Path))
+		// The pace would shrink the file, and can't see that a container has mounted it.
+		err = errors.Join(err, os.Remove(f.Path))
 	}
 	return err
 }
@@ -92,20 +91,13 @@ func (b *backups) removeOld(keep int) error {
 // saveBackup writes the state to f.Path, and fills in f by reading it again before the file gets its name. So
 // a backup that cannot be read is noticed now, and not when it is needed. The node may have none of the
 // recipients' keys, so it adds one that it forgets afterwards.
-func saveBackup(f *backupdir.File, state *fsm.State, recipients []*age.X25519Recipient, pace *bulk.Pace) error {
+func saveBackup(f *backupdir.File, state *fsm.State, protection BackupProtection, pace *bulk.Pace) error {
 	throwaway, err := keyfile.Generate()
 	if err != nil {
 		return err
 	}
 	return durable.WriteFile(f.Path, 0o600, func(file *os.File) error {
-		w, err := backupfile.Encrypt(pace.Writer(file, file), state.ClusterID(), state.Revision(), recipients, throwaway.Recipient())
-		if err != nil {
-			return err
-		}
-		wrote, err := WriteBackup(w, state)
-		if err == nil {
-			err = w.Close()
-		}
+		wrote, err := protection.Write(pace.Writer(file, file), state, throwaway.Recipient())
 		if err == nil {
 			_, err = file.Seek(0, io.SeekStart)
 		}

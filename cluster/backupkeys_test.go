@@ -157,7 +157,7 @@ func TestBackupsLeaveOthersAgeFiles(t *testing.T) {
 	var file bytes.Buffer
 	w, err := age.Encrypt(&file, s.opens.Recipient())
 	if err == nil {
-		_, err = WriteBackup(w, s.store)
+		_, err = BackupProtection{}.Write(w, s.store)
 	}
 	if err != nil || w.Close() != nil || os.WriteFile(s.newest.Path+".age", file.Bytes(), 0o600) != nil {
 		t.Fatal("can't make the copy", err)
@@ -240,7 +240,7 @@ func BenchmarkBackupMemory(b *testing.B) {
 				peak := before
 				for b.Loop() {
 					during(func() {
-						if err := saveBackup(&f, state, keys.Recipients(), nil); err != nil {
+						if err := saveBackup(&f, state, BackupProtection{Recipients: keys.Recipients()}, nil); err != nil {
 							b.Error(err)
 						}
 					}, func() { peak = max(peak, live()) })

@@ -60,6 +60,8 @@ func (n *Node) ServePeer(ctx context.Context, from raftfix.ServerID, method byte
 		return n.announcer.ServeAddresses()
 	case roster.MethodRecord:
 		return roster.EncodeMember(n.announcer.OwnRecord()), nil
+	case roster.MethodEncrypted:
+		return n.restorer.serveEncrypted(), nil
 	case roster.MethodClock:
 		return roster.EncodeNumber(uint64(n.cfg.Wall().UnixMilli())), nil
 	case roster.MethodWitness:

@@ -25,7 +25,7 @@ func TestNoTaskBeginsAfterClose(t *testing.T) {
 	})
 	nodetest.Await(t, "the node to lead", n.IsLeader)
 	var image bytes.Buffer
-	if _, err := WriteBackup(&image, fsm.New()); err != nil {
+	if _, err := new(BackupProtection).Write(&image, fsm.New()); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.Close(t.Context()); err != nil {

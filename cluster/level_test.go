@@ -50,7 +50,7 @@ func TestNothingAboveTheLevel(t *testing.T) {
 		newer, err := fsm.NewBuilder(fsm.Header{Level: fsm.Level2, Settings: fsm.DefaultSettings()}).State()
 		var backup bytes.Buffer
 		if err == nil {
-			_, err = cluster.WriteBackup(&backup, newer)
+			_, err = cluster.BackupProtection{}.Write(&backup, newer)
 		}
 		if err != nil {
 			t.Fatal(err)

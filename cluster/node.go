@@ -117,8 +117,8 @@ func newNode(cfg Config) *Node {
 		members: members, store: store, proposer: n.proposer, absent: newAbsentCallers(), elapsed: cfg.Elapsed,
 	}
 	n.restorer = &restorer{
-		dir: cfg.Dir, life: life, members: members, store: store, proposer: n.proposer, reader: n.reader,
-		heartbeat: heartbeat, wall: cfg.Wall, log: log, encrypted: cfg.Identity.keys != nil, pace: cfg.Stores.Pace,
+		dir: cfg.Dir, life: life, members: members, peers: peers, store: store, proposer: n.proposer, reader: n.reader,
+		heartbeat: heartbeat, wall: cfg.Wall, log: log, keys: cfg.Keys, pace: cfg.Stores.Pace,
 	}
 	n.changes = &memberChanges{
 		underWay: make(chan struct{}, 1),

@@ -15,8 +15,10 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/machine"
 	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/state/backupfile"
 	"github.com/fencekv/fencekv/internal/state/epoch"
 	"github.com/fencekv/fencekv/internal/sys/bulk"
+	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/internal/sys/memory"
 	"github.com/fencekv/fencekv/snapshot"
 )
@@ -26,6 +28,10 @@ type RestoreOrder struct {
 	Request  fsm.Request // sent again, it restores once
 	MinEpoch uint64      // the new epoch is above it, at most MaxMinEpoch; 0 for none
 	Access   bool        // add the principals and credentials of the image, see fsm.State.Restored
+
+	// An image is refused if its store had a protection that this one lacks, unless one of these allows it.
+	AllowOpen      bool // access control
+	AllowPlainDisk bool // encrypted disks
 
 	// Previewer, if set, gets from Forecast the store as it is, and as the restore would leave it.
 	Previewer interface {
@@ -40,11 +46,12 @@ const MaxMinEpoch = epoch.Max
 // log in parts, like any write, and one last entry makes every node switch to it. So whichever node
 // dies at whichever moment, all have the old state or all have the new one.
 type restorer struct {
-	dir       string // for uploads
-	encrypted bool   // dir is
+	dir       string        // for uploads
+	keys      *keyfile.Keys // nil unless dir is encrypted
 	pace      *bulk.Pace
 	life      *lifetime.Lifetime
 	members   *roster.Membership
+	peers     *roster.Peers
 	store     *machine.Store
 	proposer  *proposer
 	reader    *reader
@@ -60,7 +67,7 @@ func (r *restorer) restore(ctx context.Context, from io.Reader, o RestoreOrder) 
 	if err := fsm.Validate(fsm.NewCommand(o.Request, &fsm.Unstage{Upload: o.Request.ID})); err != nil {
 		return fsm.Decision{}, err
 	}
-	image, err := r.receive(from, o)
+	image, err := r.receive(ctx, from, o)
 	if err != nil {
 		return fsm.Decision{}, err
 	}
@@ -92,7 +99,7 @@ func (r *restorer) restore(ctx context.Context, from io.Reader, o RestoreOrder) 
 
 // forecast does what Node.Forecast promises.
 func (r *restorer) forecast(ctx context.Context, from io.Reader, o RestoreOrder) (*fsm.Restoration, error) {
-	received, err := r.receive(from, o)
+	received, err := r.receive(ctx, from, o)
 	if err != nil {
 		return nil, err
 	}
@@ -119,8 +126,8 @@ func (r *restorer) forecast(ctx context.Context, from io.Reader, o RestoreOrder)
 	return facts, nil
 }
 
-// receive saves the uploaded image in a file and verifies it.
-func (r *restorer) receive(from io.Reader, o RestoreOrder) (*upload, error) {
+// receive saves the uploaded image in a file and checks that it may be restored.
+func (r *restorer) receive(ctx context.Context, from io.Reader, o RestoreOrder) (*upload, error) {
 	if o.MinEpoch > MaxMinEpoch {
 		return nil, &fsm.InvalidError{Field: "min-epoch", Problem: fmt.Sprintf("is above %d", uint64(MaxMinEpoch))}
 	}
@@ -140,7 +147,11 @@ func (r *restorer) receive(from io.Reader, o RestoreOrder) (*upload, error) {
 		_ = r.pace.Remove(file.Name())
 		r.uploading.Store(false)
 	}}
-	if err := image.fill(from, r.store.State(), r.encrypted); err != nil {
+	err = image.fill(from, r.store.State(), r.keys)
+	if err == nil {
+		err = r.checkProtection(ctx, image.info, o)
+	}
+	if err != nil {
 		image.discard()
 		return nil, err
 	}
@@ -237,12 +248,16 @@ func (r *restorer) proposeUntilDecided(ctx context.Context, c *fsm.Command) (fsm
 // disk, stay as they are.
 func imageError(err error) error {
 	var damaged *snapshot.CorruptError
+	var locked *backupfile.KeyError
 	switch {
 	case errors.Is(err, snapshot.ErrNewer):
 		return &Error{Reason: NewerImage, Err: err}
 	case errors.Is(err, snapshot.ErrTooLarge):
 		return &Error{Reason: LargeImage, Err: err}
-	case errors.Is(err, snapshot.ErrNotSnapshot), errors.As(err, &damaged):
+	case errors.As(err, &locked): // its own text names the node's key file
+		return &Error{Reason: BadImage, Err: errors.New(
+			"the backup is encrypted, and this node has none of its keys. Use fencekv restore with --encryption-key-file, or decrypt it with age -d")}
+	case errors.Is(err, snapshot.ErrNotSnapshot), errors.Is(err, backupfile.ErrDamaged), errors.As(err, &damaged):
 		return &Error{Reason: BadImage, Err: err}
 	}
 	return err

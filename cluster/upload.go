@@ -9,6 +9,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/state/backupfile"
 	"github.com/fencekv/fencekv/internal/state/format1"
 	"github.com/fencekv/fencekv/internal/sys/bulk"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
@@ -28,17 +29,22 @@ type upload struct {
 	discard func()
 }
 
-// fill receives the image and verifies that the store in this state would accept it.
-func (u *upload) fill(from io.Reader, into *fsm.State, encrypt bool) error {
+// fill receives the image and verifies that the store in this state would accept it. keys are those of an
+// encrypted node, or nil. They open the backups that the node has sent, so that callers can send them back.
+func (u *upload) fill(from io.Reader, into *fsm.State, keys *keyfile.Keys) error {
 	limit := into.ImageLimit() // the file is smaller, because it is compressed
-	from, err := format1.Upgrade(io.LimitReader(from, limit+1), limit)
+	plain, err := backupfile.Open(io.LimitReader(from, 2*limit), keys)
+	if err != nil {
+		return imageError(err)
+	}
+	from, err = format1.Upgrade(io.LimitReader(plain, limit+1), limit)
 	if err != nil {
 		return imageError(err)
 	}
 	sum := sha256.New()
-	n, err := u.save(io.TeeReader(io.LimitReader(from, limit+1), sum), encrypt)
+	n, err := u.save(io.TeeReader(io.LimitReader(from, limit+1), sum), keys != nil)
 	if err != nil {
-		return fmt.Errorf("receive image: %w", err)
+		return imageError(fmt.Errorf("receive image: %w", err))
 	}
 	if n > limit {
 		return imageError(snapshot.ErrTooLarge)

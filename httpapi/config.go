@@ -51,6 +51,7 @@ type Node interface {
 	Forecast(ctx context.Context, image io.Reader, o cluster.RestoreOrder) (*fsm.Restoration, error)
 	Hello() cluster.Hello
 	BackupStatus() *cluster.BackupStatus
+	BackupProtection() cluster.BackupProtection
 	Metrics() []prometheus.Collector
 }
 

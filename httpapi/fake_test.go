@@ -46,6 +46,7 @@ type fakeNode struct {
 	lag        *fsm.State    // what Stale returns until Read has caught up; nil if it has
 	age        time.Duration
 	backups    *cluster.BackupStatus
+	protection cluster.BackupProtection
 	asked      []string      // changes of members
 	hold       chan struct{} // if not nil, changes of members wait until it is closed
 	pending    []func()      // see beforeNext
@@ -389,3 +390,5 @@ func (n *fakeNode) image(r io.Reader) (*fsm.State, error) {
 }
 
 func (n *fakeNode) BackupStatus() *cluster.BackupStatus { return n.backups }
+
+func (n *fakeNode) BackupProtection() cluster.BackupProtection { return n.protection }

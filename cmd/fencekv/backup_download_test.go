@@ -115,3 +115,52 @@ func decrypt(file []byte, keys *keyfile.Keys) ([]byte, error) {
 	}
 	return io.ReadAll(r)
 }
+
+// nodeOf011 returns the URL of a node that has a status and a backup as in 0.11.0, and must get no restore.
+func nodeOf011(t *testing.T, status string, backup []byte) string {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(wire.HeaderNode, "n1")
+		switch r.URL.Path {
+		case wire.RouteStatus:
+			w.Header().Set("Content-Type", wire.TypeJSON)
+			_, _ = io.WriteString(w, status)
+		case wire.RouteBackup:
+			_, _ = w.Write(backup)
+		case wire.RouteRestore:
+			t.Error("the command has sent the backup")
+		default:
+			http.NotFound(w, r)
+		}
+	}))
+	t.Cleanup(node.Close)
+	return node.URL
+}
+
+// If this fails, the new command stops a nightly backup during an upgrade, or is unsafe although it knows better.
+func TestBackupAndRestoreWithOlderNodes(t *testing.T) {
+	keys, err := keyfile.Generate()
+	if err != nil {
+		t.Fatal(err)
+	}
+	state, err := fsm.NewBuilder(fsm.Header{Level: fsm.Level6, AccessControl: true, Settings: fsm.DefaultSettings()}).State()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var backup bytes.Buffer
+	if _, err := snapshot.WriteBackup(&backup, state); err != nil {
+		t.Fatal(err)
+	}
+	full := nodeOf011(t, fmt.Sprintf(`{"name":"n1","serverId":"n1-1","encryptedTo":"%s"}`, keys.Recipient()), backup.Bytes())
+	code, stdout, stderr := runLine(t, nil, "backup", "-", "--addr", full)
+	if plain, err := decrypt([]byte(stdout), keys); code != wire.ExitOK || !bytes.Equal(plain, backup.Bytes()) {
+		t.Errorf("with the node's key: exit code %d, %q, %v", code, stderr, err)
+	}
+
+	short, path := nodeOf011(t, `{"name":"n1","encrypted":true}`, backup.Bytes()), filepath.Join(t.TempDir(), "backup")
+	if code, _, stderr := runLine(t, nil, "backup", path, "--addr", short); code != wire.ExitOK || !strings.Contains(stderr, "the backup is plain") {
+		t.Errorf("without a key: exit code %d, %q", code, stderr)
+	}
+	if code, _, stderr := runLine(t, nil, "restore", path, "--yes", "--addr", full); code != wire.ExitServer || !strings.Contains(stderr, "--allow-open") {
+		t.Errorf("into an open cluster: exit code %d, %q", code, stderr)
+	}
+}

@@ -1643,6 +1643,9 @@ paths:
       description: |
         The download may break off, so check it with `fencekv verify`. Needs the right `backup`.
 
+        A node that encrypts its disk or its scheduled backups sends an age file for the same keys.
+        For a plain file, send `Accept: application/octet-stream`, with no other type.
+
         A node sends two backups at a time.
       parameters:
         - $ref: '#/components/parameters/Consistency'
@@ -1651,12 +1654,15 @@ paths:
           description: The backup.
           headers:
             Content-Disposition: {$ref: '#/components/headers/Content-Disposition'}
+            Fence-Recipients: {$ref: '#/components/headers/Fence-Recipients'}
             Fence-Revision: {$ref: '#/components/headers/Fence-Revision'}
             Fence-Age-Ms: {$ref: '#/components/headers/Fence-Age-Ms'}
             Fence-Store: {$ref: '#/components/headers/Fence-Store'}
             Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
             Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
           content:
+            application/vnd.age:
+              schema: {type: string, format: binary}
             application/octet-stream:
               schema: {type: string, format: binary}
         default: {$ref: '#/components/responses/ReadProblem'}
@@ -1674,7 +1680,13 @@ paths:
       x-rights: "`restore`. With `?access`, also `access`"
       x-traits: [Audited, Heartbeats]
       x-values: false
-      description: All locks end, and all tokens become stale. Needs the right `restore`.
+      description: |
+        All locks end, and all tokens become stale. Needs the right `restore`. The backup may be
+        encrypted for one of the node's keys.
+
+        You get `cluster_conflict` if the backup's cluster had access control or encrypted disks, and
+        this one doesn't. To restore without that protection, add `allow-open` or `allow-plain-disk`
+        to the header `Prefer`.
       parameters:
         - $ref: '#/components/parameters/DryRun'
         - name: min-epoch
@@ -2649,6 +2661,9 @@ components:
     Fence-Age-Ms:
       description: On a stale read, the time since the node was last known to be current.
       schema: {type: integer, format: int64}
+    Fence-Recipients:
+      description: The public keys for which the node encrypts its backups, separated by commas.
+      schema: {type: string}
     Fence-Request-Window-Ms:
       description: For how much longer a resend of a recorded request does not run again.
       schema: {type: integer, format: int64}

@@ -1,5 +1,21 @@
 package wire
 
+const (
+	// TypeEncryptedBackup is the type of a backup inside an age file. A node that encrypts its backups sends a
+	// plain one only to a caller that accepts nothing but TypeBytes.
+	TypeEncryptedBackup = "application/vnd.age"
+
+	// HeaderRecipients lists the public keys for which a node encrypts its backups, also on a plain one.
+	HeaderRecipients = "Fence-Recipients"
+)
+
+// In the header Prefer, these let a restore drop a protection that the backup's cluster had. They are no
+// query parameters, because nodes refuse those that they don't know.
+const (
+	PreferAllowOpen      = "allow-open"       // the cluster may be without access control
+	PreferAllowPlainDisk = "allow-plain-disk" // its members may be without encryption
+)
+
 // Restoration says what a restore changed, or would change.
 type Restoration struct {
 	ImageCluster  string `json:"imageClusterId"`

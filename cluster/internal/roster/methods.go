@@ -32,6 +32,8 @@ const (
 	MethodDiskFull  = 23 // the caller has no space for its log
 	MethodPresence  = 24 // → whether the node has caught up, and whether it wants to stop
 	MethodReachRest = 25 // → 1 if the node reaches a majority of voters without the caller, or else 0
+
+	MethodEncrypted = 30 // → 1 if the node encrypts its disk, or else 0
 )
 
 // PresenceLimit is how long a busy member may take to answer that it is there.

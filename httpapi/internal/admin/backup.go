@@ -30,6 +30,7 @@ type Backups struct {
 		Restore(ctx context.Context, image io.Reader, o cluster.RestoreOrder) (fsm.Decision, error)
 		Forecast(ctx context.Context, image io.Reader, o cluster.RestoreOrder) (*fsm.Restoration, error)
 		Settings() fsm.Settings
+		BackupProtection() cluster.BackupProtection
 	}
 	Name       string // of the node
 	Access     *access.Checker
@@ -55,14 +56,25 @@ func (h *Backups) Backup(w http.ResponseWriter, c *call.Call) error {
 	if err != nil {
 		return err
 	}
+	protection := h.Node.BackupProtection()
 	header := w.Header()
-	header.Set("Content-Type", wire.TypeBytes)
-	header.Set("Content-Disposition", fmt.Sprintf("attachment; filename=\"fencekv-%d.fksnap\"", state.Revision()))
+	if len(protection.Recipients) > 0 {
+		header.Set(wire.HeaderRecipients, protection.PublicKeys())
+	}
+	if c.Header.Get("Accept") == wire.TypeBytes { // as from fencekv backup, which verifies it and then encrypts it
+		protection.Recipients = nil
+	}
+	contentType, extension := wire.TypeBytes, "fksnap"
+	if len(protection.Recipients) > 0 {
+		contentType, extension = wire.TypeEncryptedBackup, "fksnap.age"
+	}
+	header.Set("Content-Type", contentType)
+	header.Set("Content-Disposition", fmt.Sprintf("attachment; filename=\"fencekv-%d.%s\"", state.Revision(), extension))
 	if c.Method == http.MethodHead {
 		return nil
 	}
 	c.Reads.AddBackup(state)
-	_, err = cluster.WriteBackup(to, state)
+	_, err = protection.Write(to, state)
 	if err == nil {
 		err = download.control.Flush()
 	}
@@ -98,7 +110,10 @@ func (h *Backups) Restore(w http.ResponseWriter, c *call.Call) error {
 	defer cancel()
 	call.ExtendAnswerTime(w, restoreTimeout)
 	upload := &call.UploadReader{From: c.Body, Control: http.NewResponseController(w), Timeout: c.BodyTimeout}
-	order := cluster.RestoreOrder{Request: request, MinEpoch: minEpoch, Access: withAccess}
+	order := cluster.RestoreOrder{
+		Request: request, MinEpoch: minEpoch, Access: withAccess,
+		AllowOpen: c.Prefers(wire.PreferAllowOpen), AllowPlainDisk: c.Prefers(wire.PreferAllowPlainDisk),
+	}
 	if dryRun {
 		preview := &restorePreview{who: c.Who}
 		order.Previewer = preview

@@ -74,7 +74,7 @@ func (h *Health) GetStatus(w http.ResponseWriter, c *call.Call) error {
 		short := &wire.ShortStatus{
 			Name: h.Name, Revision: state.Revision(), Floor: floor, ClockMs: state.ClockMs(), Limits: limitsOf(state), Level: state.Level(),
 		}
-		if h.Access.MayCopyStore(c, fsm.AccessOf(state)) { // so that backup and restore can warn of plain text
+		if h.Access.MayCopyStore(c, fsm.AccessOf(state)) { // so that restore can warn of plain text
 			short.Encrypted = new(h.Node.Status().EncryptedTo != "")
 		}
 		call.SendOK(w, short)

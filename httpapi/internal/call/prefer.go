@@ -45,6 +45,12 @@ func (c *Call) WantsAnyStatus() bool {
 	return wants
 }
 
+// Prefers reports whether the header Prefer has a name.
+func (c *Call) Prefers(name string) bool {
+	_, given := c.preference(name)
+	return given
+}
+
 // preference reports whether the header Prefer (RFC 7240) has a name, and returns its value as seconds.
 // Preferences are hints, so a value that makes no sense is no error, and means usualSilence.
 func (c *Call) preference(wanted string) (d time.Duration, given bool) {

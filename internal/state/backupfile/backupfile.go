@@ -69,7 +69,21 @@ type Reader struct {
 
 // Open recognizes an age file by its first bytes, and takes all other files for plain. The keys may be nil.
 // Errors are a *KeyError, ErrDamaged, or those of file.
+//
+// It also opens a backup that was encrypted twice, as by a job that pipes an encrypted one into age.
 func Open(file io.Reader, keys *keyfile.Keys) (*Reader, error) {
+	r, err := openOnce(file, keys)
+	if err != nil || !r.Encrypted {
+		return r, err
+	}
+	outer := *r
+	if r.plain, err = openOnce(&outer, keys); err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+func openOnce(file io.Reader, keys *keyfile.Keys) (*Reader, error) {
 	r := &Reader{file: &source{r: file}}
 	buffered := bufio.NewReader(r.file)
 	start, err := buffered.Peek(len(armor.Header))

@@ -16,6 +16,7 @@ func (p *Pace) Remove(path string) error {
 
 // Hold makes the deletion of a large file quick, because blocks are only freed at the last close. Call release once,
 // after the deletion. They are then freed in the background. A file that still has a name or a reader stays whole.
+// A mount of the file is neither, so use this only for files that nobody else has a reason to read.
 func (p *Pace) Hold(path string) (release func()) {
 	if !p.sharesDisk(path) {
 		return func() {}

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// If this fails, the removal of an old snapshot or backup cuts off somebody's copy, or a transfer to a follower.
+// If this fails, the removal of an old snapshot cuts off somebody's copy, or a transfer to a follower.
 func TestHoldSparesWhatIsInUse(t *testing.T) {
 	content := randomBytes(2*freedAtOnce + 1)
 	for name, use := range map[string]func(path string) (read func() ([]byte, error), err error){

@@ -33,9 +33,10 @@ type imageInfo struct {
 	Unpacked int64  `json:"unpacked"` // what a restore compares with --max-size
 	Checksum string `json:"checksum"` // CRC32C of the content, hexadecimal
 
-	Encrypted  bool   `json:"encrypted,omitempty"`
-	At         string `json:"at,omitempty"`         // only for the choice from a directory
-	Unverified bool   `json:"unverified,omitempty"` // its format is too new, so only File and Bytes are known
+	Encrypted  bool     `json:"encrypted,omitempty"`
+	Recipients []string `json:"recipients,omitempty"` // only if the cluster has chosen them
+	At         string   `json:"at,omitempty"`         // only for the choice from a directory
+	Unverified bool     `json:"unverified,omitempty"` // its format is too new, so only File and Bytes are known
 }
 
 func infoOf(i backupdir.File) imageInfo {
@@ -54,7 +55,7 @@ func infoOf(i backupdir.File) imageInfo {
 // sheet describes the backup. On a terminal it also explains our terms.
 func (i imageInfo) sheet(on term.Screen) term.Sheet {
 	explain := func(text string) string { return term.Mark(on.IsTerminal(), " ("+text+")") }
-	return term.Sheet{Rows: [][]string{
+	return term.Sheet{Rows: append([][]string{
 		{"file", i.describeFile() + ", checksum " + i.Checksum},
 		{"unpacked", fmt.Sprintf("%d bytes", i.Unpacked)},
 		{"cluster", i.ClusterID},
@@ -65,7 +66,14 @@ func (i imageInfo) sheet(on term.Screen) term.Sheet {
 		{"fences", fmt.Sprint(i.Fences) + explain("keys and locks whose highest fencing token is remembered")},
 		{"requests", fmt.Sprint(i.Requests) + explain("remembered so that a retry is not applied twice")},
 		{"decisions", fmt.Sprint(i.Events) + explain("the entries that fencekv decisions lists")},
-	}}
+	}, i.recipientRows()...)}
+}
+
+func (i imageInfo) recipientRows() (rows [][]string) {
+	for _, key := range i.Recipients {
+		rows = append(rows, []string{"recipient", key})
+	}
+	return rows
 }
 
 func (i imageInfo) describeFile() string {
@@ -85,7 +93,7 @@ func epochText(epoch, token uint64) string {
 }
 
 func BackupCommand(a *cli.App) *cobra.Command {
-	var stale bool
+	var stale, plain bool
 	var recipients []string
 	cmd := &cobra.Command{
 		Use:   "backup FILE|-",
@@ -98,22 +106,28 @@ is too new for this build, it is saved without being verified.
 The backup contains every write that was acknowledged before it began. With
 --stale it contains what one node has, which works without a leader.
 
-With --recipient, this command encrypts the backup as it arrives. Then it is a
-standard age file, and the private key of any recipient opens it. Otherwise the
-file is plain, and you get a warning if the cluster is encrypted.`,
-		Example: `  fencekv backup monday.backup.age --recipient "$(cat offline.pub)"
-  fencekv backup monday.backup  # plain`,
+If the node encrypts its disk or its scheduled backups, the file is encrypted
+for the same keys, which the command prints. --recipient names other keys
+instead. The result is a standard age file, and the private key of any recipient
+opens it. Without any key the file is plain, and its name must not end in .age.`,
+		Example: `  fencekv backup monday.backup
+  fencekv backup monday.backup.age --recipient "$(cat offline.pub)"`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			keys, err := keyfile.ParseRecipients(recipients)
 			if err != nil {
 				return fmt.Errorf("--recipient: %w", err)
 			}
-			return backup(cmd.Context(), &download{app: a, path: args[0], stale: stale, recipients: keys})
+			encryption := backupEncryption{path: args[0], plain: plain, given: keys}
+			if err := encryption.validate(); err != nil {
+				return err
+			}
+			return backup(cmd.Context(), &download{app: a, path: args[0], stale: stale, encryption: encryption})
 		},
 	}
 	cmd.Flags().BoolVar(&stale, "stale", false, "save what one node has, without asking the others")
-	cmd.Flags().StringArrayVar(&recipients, "recipient", nil, "encrypt for this public `key`, from fencekv access new-key; repeatable")
+	cmd.Flags().StringArrayVar(&recipients, "recipient", nil, "encrypt for this public `key` instead of the cluster's; repeatable")
+	cmd.Flags().BoolVar(&plain, "plain", false, "don't encrypt the backup, even if the cluster is encrypted")
 	return cmd
 }
 
@@ -132,14 +146,19 @@ func backup(ctx context.Context, d *download) error {
 		return err
 	}
 	saved := infoOf(backupdir.File{Path: path, Info: d.info, FileBytes: d.written, Encrypted: len(d.recipients) > 0})
-	if !saved.Encrypted {
-		warnOfPlainBackup(ctx, a, c, path)
+	if len(d.encryption.given) == 0 {
+		for _, r := range d.recipients {
+			saved.Recipients = append(saved.Recipients, r.String())
+		}
+	}
+	if d.encryption.doubt != "" {
+		cli.Notef(a, "warning: the backup is plain, %s. To encrypt it, upgrade the nodes or give --recipient.\n", d.encryption.doubt)
 	}
 	show := func() term.Sheet { return saved.sheet(a.ScreenOf(a.Stdout)) }
 	if d.tooNew {
 		saved.Unverified, saved.Checksum = true, ""
 		show = func() term.Sheet {
-			return term.Sheet{Rows: [][]string{{"file", saved.describeFile() + ", not verified"}}}
+			return term.Sheet{Rows: append([][]string{{"file", saved.describeFile() + ", not verified"}}, saved.recipientRows()...)}
 		}
 		fmt.Fprintln(a.Stderr, "The backup is saved, but its format is too new for this build to verify.\nCheck it with fencekv verify of the build that the cluster runs.")
 	}

@@ -27,14 +27,15 @@ type download struct {
 	app        *cli.App
 	path       string
 	stale      bool
-	recipients []*age.X25519Recipient // none for a plain file
+	encryption backupEncryption
 
 	// Of the newest try.
-	info     snapshot.Info // zero if tooNew
-	tooNew   bool          // this build cannot verify the file
-	received int64
-	written  int64
-	broken   bool // the backup that the node sent is not whole
+	recipients []*age.X25519Recipient // none for a plain file
+	info       snapshot.Info          // zero if tooNew
+	tooNew     bool                   // this build cannot verify the file
+	received   int64
+	written    int64
+	broken     bool // the backup that the node sent is not whole
 }
 
 var errStalled = errors.New("the node has stopped sending the backup")
@@ -58,7 +59,11 @@ func (d *download) try(ctx context.Context, c *cli.Caller) error {
 	patience := 2 * d.app.Flags.Timeout // the client's own retries end sooner, with a better reason
 	stall := time.AfterFunc(patience, func() { cancel(errStalled) })
 	defer stall.Stop()
-	sink := func(body io.Reader) error {
+	sink := func(body io.Reader, announced []string) (err error) {
+		stall.Stop() // an older node must be asked for its key
+		if d.recipients, err = d.encryption.choose(ctx, c, announced); err != nil {
+			return err
+		}
 		meter, done := d.app.Progress.ShowBytes("saving the backup")
 		defer done()
 		return d.save(meter.Count(readerFunc(func(b []byte) (int, error) {
@@ -69,7 +74,7 @@ func (d *download) try(ctx context.Context, c *cli.Caller) error {
 			return n, err
 		}), 0))
 	}
-	err := c.Run(ctx, func(ctx context.Context) error { return c.Backup(ctx, sink, cli.ReadOptions(d.stale)...) })
+	err := c.Run(ctx, func(ctx context.Context) error { return c.PlainBackup(ctx, sink, cli.ReadOptions(d.stale)...) })
 	if err != nil && errors.Is(context.Cause(ctx), errStalled) {
 		d.broken = true
 		return errStalled

@@ -15,12 +15,13 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/backupdir"
 	"github.com/fencekv/fencekv/internal/state/backupfile"
 	"github.com/fencekv/fencekv/internal/state/storeid"
 )
 
 func RestoreCommand(a *cli.App) *cobra.Command {
-	var dryRun, access bool
+	var dryRun, access, allowOpen, allowPlainDisk bool
 	var minEpoch uint64
 	var request cli.WriteFlags
 	choice := backupChoice{app: a}
@@ -36,6 +37,10 @@ The cluster keeps its principals and secrets. If it is new and replaces a lost
 one, pass --access, or your services are locked out. That also brings back
 secrets that were revoked after the backup, so revoke them again.
 
+A backup is refused if its cluster had access control or encrypted disks, and
+this one doesn't. For a copy that needs no protection, as in fencekv dev, pass
+--allow-open and --allow-plain-disk.
+
 From a directory, it takes the newest undamaged backup. With - it reads standard
 input into memory, and needs --yes. An encrypted backup is decrypted on this
 machine, so its key is never sent.`,
@@ -49,15 +54,16 @@ machine, so its key is never sent.`,
 			if err != nil {
 				return err
 			}
-			from, encrypted, err := verifiedSource(&choice, path)
+			from, backup, err := verifiedSource(&choice, path)
 			if err != nil {
 				return err
 			}
 			from.Access, from.MinEpoch = access, minEpoch
-			if encrypted {
-				if err := warnOfPlainCluster(cmd.Context(), a); err != nil {
-					return err
-				}
+			from.AllowOpen, from.AllowPlainDisk = allowOpen, allowPlainDisk
+			if err := checkOlderBackup(cmd.Context(), a, backup, from); err != nil {
+				return err
+			}
+			if backup.Encrypted {
 				path = "-" // curl would have to read the output of age
 			}
 			return restore(a, cmd, path, from, dryRun, &request)
@@ -65,6 +71,8 @@ machine, so its key is never sent.`,
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show what would change")
 	cmd.Flags().BoolVar(&access, "access", false, "also add the backup's principals, secrets and issuers, for a new cluster")
+	cmd.Flags().BoolVar(&allowOpen, "allow-open", false, "restore a store that had access control into a cluster without it")
+	cmd.Flags().BoolVar(&allowPlainDisk, "allow-plain-disk", false, "restore a store that was encrypted onto disks that are not")
 	cmd.Flags().Uint64Var(&minEpoch, "min-epoch", 0, "if the cluster's clock may be behind: start tokens above this `epoch`, which status and verify show")
 	choice.define(cmd)
 	request.DefineRepeat(cmd)
@@ -226,12 +234,12 @@ func openUnchanged(path string, checked os.FileInfo) (io.ReadCloser, error) {
 
 // verifiedSource checks a backup before it is sent, and decrypts it again for each upload. A pipe can be read
 // only once, so its contents stay in memory.
-func verifiedSource(choice *backupChoice, path string) (from client.RestoreSource, encrypted bool, err error) {
+func verifiedSource(choice *backupChoice, path string) (from client.RestoreSource, backup backupdir.File, err error) {
 	checked, err := os.Stat(path) // before it is opened, so that openUnchanged notices any other file
 	isFile := path != "-" && err == nil && checked.Mode().IsRegular()
 	r, done, err := cli.OpenInput(choice.app, path, "checking the backup")
 	if err != nil {
-		return from, false, err
+		return from, backup, err
 	}
 	defer done()
 	reopen := func() (io.ReadCloser, error) { return openUnchanged(path, checked) }
@@ -240,7 +248,7 @@ func verifiedSource(choice *backupChoice, path string) (from client.RestoreSourc
 		r = io.TeeReader(r, &kept)
 		reopen = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(kept.Bytes())), nil }
 	}
-	backup, err := choice.checkFile(path, r)
+	backup, err = choice.checkFile(path, r)
 	from.Open = func() (io.ReadCloser, int64, error) {
 		file, err := reopen()
 		if err != nil {
@@ -252,7 +260,7 @@ func verifiedSource(choice *backupChoice, path string) (from client.RestoreSourc
 		}
 		return readCloser{plain, file}, backup.Bytes, nil
 	}
-	return from, backup.Encrypted, err
+	return from, backup, err
 }
 
 type readCloser struct {

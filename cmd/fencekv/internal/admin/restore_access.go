@@ -42,12 +42,8 @@ func compareAccess(ctx context.Context, a *cli.App, c *cli.Caller, from client.R
 		return nil, err
 	case !me.AccessControl && !saved.AccessControl():
 		return nil, nil
-	case !me.AccessControl && !from.Access:
-		return []string{
-			"warning: the backup's cluster had access control, and this one has none. Everybody who reaches it can read and change the restored keys.",
-			"To protect them, run this on the machine of a node, and then restore with --access:",
-			"  fencekv access enable --data DIR",
-		}, nil
+	case !me.AccessControl && !from.Access: // the user has allowed that
+		return nil, nil
 	case !saved.AccessControl() && !from.Access:
 		return []string{"warning: this cluster has access control, and the backup's cluster had none. Each of its services needs a grant and a secret here."}, nil
 	case rightsOn(me.Grants, "")&(fsm.RightAccess|fsm.RightAudit) == 0: // a refused call would end up in the audit log

@@ -36,9 +36,6 @@ func (c *serveConfig) parseBackupRecipients() (err error) {
 	if c.node.Backups.Recipients, err = keyfile.ParseRecipients(c.recipients); err != nil {
 		return fmt.Errorf("--backup-recipient: %w", err)
 	}
-	if len(c.recipients) > 0 && c.node.Backups.Dir == "" {
-		return errors.New("--backup-recipient has nothing to encrypt\nGive --backup-dir, too")
-	}
 	return nil
 }
 

@@ -107,12 +107,10 @@ func TestBackupRecipients(t *testing.T) {
 			t.Errorf("%s, with a private key: %v", name, err)
 		}
 	}
-	for want, args := range map[string][]string{
-		"Give --backup-dir": {"--backup-recipient", a},
-		"is empty":          {"--backup-dir=b", "--backup-recipient="},
-	} {
-		if _, err := loadLine(t, "", nil, args...); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v, want %s", args, err, want)
-		}
+	if _, err := loadLine(t, "", nil, "--backup-dir=b", "--backup-recipient="); err == nil || !strings.Contains(err.Error(), "is empty") {
+		t.Errorf("an empty recipient: %v", err)
+	}
+	if _, err := loadLine(t, "", nil, "--backup-recipient", a); err != nil {
+		t.Errorf("a recipient for downloaded backups alone: %v", err)
 	}
 }

@@ -100,7 +100,7 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.DurationVar(&c.node.Backups.Interval, "backup-interval", node.Backups.Interval, "time between automatic backups, at least 1s")
 	f.IntVar(&c.node.Backups.Keep, "backup-keep", node.Backups.Keep, "`number` of automatic backups to keep")
 	f.StringVar(&c.backupCommand, "backup-command", "", "shell `command` that copies each automatic backup elsewhere; {} stands for the file")
-	f.StringArrayVar(&c.recipients, "backup-recipient", nil, "public `key` for which automatic backups are encrypted, from fencekv access new-key; repeatable")
+	f.StringArrayVar(&c.recipients, "backup-recipient", nil, "public `key` for which backups are encrypted, from fencekv access new-key; repeatable")
 	standard, settings := fsm.DefaultSettings(), &c.node.Settings
 	retention := time.Duration(standard.RequestRetentionMs) * time.Millisecond
 	f.Func("request-retention", fmt.Sprintf("`duration` for which responses stay recorded (cluster-wide, default %s)", retention), c.setting(&settings.RequestRetentionMs, parseMilliseconds))

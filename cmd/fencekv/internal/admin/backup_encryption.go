@@ -1,0 +1,83 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"filippo.io/age"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/backupdir"
+	"github.com/fencekv/fencekv/internal/sys/keyfile"
+)
+
+// backupEncryption chooses the keys for which fencekv backup encrypts.
+type backupEncryption struct {
+	path  string
+	plain bool                   // --plain
+	given []*age.X25519Recipient // --recipient
+
+	doubt string // why the file is plain, although it may be of an encrypted cluster; set by choose
+}
+
+func (e *backupEncryption) validate() error {
+	switch {
+	case e.plain && len(e.given) > 0:
+		return errors.New("--plain and --recipient contradict each other\nLeave out one of them.")
+	case e.plain && e.looksEncrypted():
+		return fmt.Errorf("%s would be plain, although its name says that it is encrypted\nChoose another name, or leave out --plain.", e.path)
+	}
+	return nil
+}
+
+func (e *backupEncryption) looksEncrypted() bool {
+	return strings.HasSuffix(strings.ToLower(e.path), backupdir.AgeExtension)
+}
+
+// choose returns no keys for a plain file. announced are those that the node has named with the backup.
+func (e *backupEncryption) choose(ctx context.Context, c *cli.Caller, announced []string) ([]*age.X25519Recipient, error) {
+	if e.plain || len(e.given) > 0 {
+		return e.given, nil
+	}
+	if e.doubt = ""; len(announced) == 0 {
+		announced, e.doubt = keyFromStatus(ctx, c)
+	}
+	if len(announced) == 0 && e.looksEncrypted() {
+		return nil, fmt.Errorf("%s would be plain, because the cluster names no key to encrypt it for\nGive a public key with --recipient, or choose a name without %s.",
+			e.path, backupdir.AgeExtension)
+	}
+	keys, err := keyfile.ParseRecipients(announced)
+	if err != nil {
+		return nil, fmt.Errorf("the node's key for backups: %w", err)
+	}
+	return keys, nil
+}
+
+// keyFromStatus is for nodes before 0.12.0. They name only their own key, and only to callers with the right
+// metrics. Without it there is a doubt but no error, because that would stop a nightly backup during an upgrade.
+func keyFromStatus(ctx context.Context, c *cli.Caller) (keys []string, doubt string) {
+	var node wire.Status
+	answer, err := c.Do(ctx, client.Call{
+		Method: http.MethodGet, Path: wire.RouteStatus, Header: http.Header{wire.HeaderPrefer: {wire.PreferAnyStatus}},
+	})
+	if err == nil {
+		err = json.Unmarshal(answer.Body, &node)
+	}
+	switch {
+	case err != nil:
+		return nil, "and no node has said whether the cluster is encrypted"
+	case node.EncryptedTo != "":
+		return []string{node.EncryptedTo}, ""
+	case node.Encrypted != nil && *node.Encrypted:
+		return nil, "although the cluster is encrypted"
+	case node.Backup != nil && node.Backup.Encrypted:
+		return nil, "although the cluster encrypts its scheduled backups"
+	}
+	return nil, ""
+}

@@ -1,0 +1,43 @@
+package admin
+
+import (
+	"context"
+	"errors"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/backupdir"
+)
+
+// checkOlderBackup does for a backup below format 7 what the node does for newer ones. The cluster may have nodes
+// before 0.12.0, which would lay a protected store open. And the file doesn't say whether its cluster was
+// encrypted. Plain clusters encrypt their backups too, so an encrypted file only gets a warning.
+func checkOlderBackup(ctx context.Context, a *cli.App, backup backupdir.File, from client.RestoreSource) error {
+	mayOpen := backup.AccessControl && !from.Access && !from.AllowOpen
+	mayExpose := backup.Encrypted && !from.AllowPlainDisk
+	needsCheck := mayOpen || mayExpose
+	if backup.Format >= fsm.Level7 || !needsCheck {
+		return nil
+	}
+	c, err := a.Caller()
+	if err != nil {
+		return err
+	}
+	node, err := cli.Call(ctx, c, c.Status)
+	if err != nil {
+		return err
+	}
+	if mayOpen && !isShort(*node) && !node.AccessControl { // only access control makes a status short
+		return cli.ExitWith(a, wire.ExitServer, errors.New("the backup's cluster had access control, and this one has none\n"+
+			"Run this on a node's machine, and then restore with --access:\n  fencekv access enable --data DIR\n"+
+			"To restore without that protection, give --allow-open."))
+	}
+	if mayExpose && node.Encrypted != nil && !*node.Encrypted {
+		cli.Notef(a, "warning: the backup is encrypted, but the data directory of %s is not, so a restore writes its values to disk as plain text.\n"+
+			"To avoid that, restore into a new cluster whose nodes have --encryption-key-file.\n", term.Printable(node.Name))
+	}
+	return nil
+}
