@@ -46,6 +46,7 @@ func TestAnyLanguageWorker(t *testing.T) {
 		"lost response":              workerLosesResponse,
 		"lost response and takeover": workerLosesResponseAndLock,
 		"lost grant":                 workerMissesGrant,
+		"no renewal":                 workerCannotRenew,
 		"long wait":                  workerWaitsLong,
 	} {
 		stories.Go(func() { t.Run(name, func(t *testing.T) { story(t, c.Nodes[0]) }) })
@@ -69,6 +70,36 @@ func workerPausesAtWork(t *testing.T, n *harness.Node) {
 	w.resume()
 	w.wantReport("lost the lock")
 	w.wantVersions(1, rivalResult)
+}
+
+// In an outage the release takes many seconds, too. The work must not continue meanwhile.
+func workerCannotRenew(t *testing.T, n *harness.Node) {
+	probe := filepath.Join(t.TempDir(), "probe.rb")
+	if err := os.WriteFile(probe, []byte(`def $stdin.read; super; ensure warn "the work has ended"; end`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var releases atomic.Bool
+	checked, markChecked := context.WithCancel(t.Context())
+	forward := proxy.HTTP(n.URL)
+	relay := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, wire.RouteRenew) {
+			panic(http.ErrAbortHandler)
+		}
+		if strings.HasPrefix(r.URL.Path, wire.RouteRelease) {
+			releases.Store(true)
+			<-checked.Done()
+		}
+		forward.ServeHTTP(w, r)
+	}))
+	t.Cleanup(relay.Close)
+
+	w := startRubyWorker(t, n, relay.URL, shortLease, "RUBYOPT=-r"+probe)
+	w.await("its release", releases.Load)
+	if got := w.output(); !strings.Contains(got, "the work has ended") {
+		t.Errorf("the worker still works while it releases its lock:\n%s", got)
+	}
+	markChecked()
+	w.wantReport("lost the lock")
 }
 
 func workerPausesBeforeWrite(t *testing.T, n *harness.Node) {
