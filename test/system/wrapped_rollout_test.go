@@ -39,6 +39,23 @@ var rolloutStories = map[string]func(*shellStory){
 			s.runs(worker, false)
 		}
 	},
+	// gunicorn starts a worker at SIGTTIN, and ends one at SIGTTOU. Both signals would stop other children.
+	"exec passes on the signals that scale a server": func(s *shellStory) {
+		s.setValue("one")
+		s.write("server", `for s in TTIN TTOU; do trap "echo $s >>got" $s; done
+			sh -c 'trap "echo TTIN >>child-got" TTIN; trap "echo USR1 >>child-got" USR1; echo $$ >child; while :; do sleep 0.03 & wait; done' &
+			trap : USR1; echo $$ >job; while :; do sleep 0.03 & wait $!; done`)
+		wrapper := s.start("exec " + execValue + "--watch -- sh server").Process.Pid
+		s.pid("job")
+		s.pid("child")
+		s.kill(wrapper, syscall.SIGTTIN)
+		s.until("got", "TTIN\n")
+		s.kill(wrapper, syscall.SIGTTOU)
+		s.until("got", "TTIN\nTTOU\n")
+		s.kill(wrapper, syscall.SIGUSR1)
+		s.until("child-got", "USR1\n")
+		s.has("child-got", "USR1\n")
+	},
 	"exec is killed during a check": func(s *shellStory) {
 		s.setValue("one")
 		wrapper := s.start("exec " + execValue + "--watch --check 'stubborn check; :' -- " + family)

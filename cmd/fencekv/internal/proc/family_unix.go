@@ -164,6 +164,13 @@ func (f *family) guessMembers() []process {
 
 // signal sends s to the members in the command's process group, or to all.
 func (f *family) signal(s Signal, all bool) {
+	// Servers such as gunicorn change their number of workers at these signals, which would stop their children.
+	if s.Number == syscall.SIGTTIN || s.Number == syscall.SIGTTOU {
+		if !f.reaped {
+			_ = syscall.Kill(f.command, s.Number) // it may belong to another user
+		}
+		return
+	}
 	current, err := syscall.Getpgid(f.command) // programs such as timeout make their own group
 	if err != nil {
 		current = f.group

@@ -40,6 +40,12 @@ func WriteOutput(to io.Writer, text []byte) (int, error) {
 		return 0, syscall.EPIPE
 	}
 	n, err := to.Write(text)
+	// A program that shares the pipe may have made it non-blocking, as Node.js does.
+	for errors.Is(err, syscall.EAGAIN) && awaitRoom(to) {
+		var more int
+		more, err = to.Write(text[n:])
+		n += more
+	}
 	if errors.Is(err, syscall.EPIPE) {
 		stopForLostReader(to)
 	}

@@ -3,6 +3,7 @@
 package proc
 
 import (
+	"errors"
 	"io"
 	"os"
 	"os/signal"
@@ -19,32 +20,49 @@ func forwarded() []os.Signal {
 		syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGALRM, syscall.SIGCONT, syscall.SIGWINCH)
 }
 
-// catch sends the signals for the command to c. On a terminal SIGTSTP must stop fencekv, or the shell
-// would not come back after Ctrl-Z.
+// catch sends the signals for the command to c. On a terminal the signals of job control must stop fencekv, or
+// the shell would not come back after Ctrl-Z.
 func catch(c chan<- os.Signal, terminal bool) {
 	ignoredAtStart() // before that changes
 	signal.Notify(c, forwarded()...)
 	if !terminal {
 		signal.Notify(c, syscall.SIGTSTP)
 	}
+	if !terminal || os.Getpid() == 1 { // process 1 of a container is no shell's job, even with a terminal
+		signal.Notify(c, syscall.SIGTTIN, syscall.SIGTTOU)
+	}
 	// A message to a pager that has exited must not end fencekv.
 	Local.OutliveReaders()
 }
 
 // HasLostReader reports whether output is a pipe or socket whose other end is closed.
-func HasLostReader(output io.Writer) (lost bool) {
+func HasLostReader(output io.Writer) bool {
+	events, _ := pollOutput(output, 0)
+	return events&(unix.POLLERR|unix.POLLHUP) != 0
+}
+
+// awaitRoom waits until another write to output is worth a try. It returns false if it can't wait for that.
+func awaitRoom(output io.Writer) bool {
+	_, err := pollOutput(output, -1)
+	return err == nil || errors.Is(err, syscall.EINTR)
+}
+
+// pollOutput waits until output has room or has failed. A negative timeout never ends.
+func pollOutput(output io.Writer, timeoutMs int) (events int16, err error) {
 	file, isFile := output.(*os.File)
 	if !isFile {
-		return false
+		return 0, errors.ErrUnsupported
 	}
-	if raw, err := file.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { // fails only for a closed file
-			polled := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}
-			_, err := unix.Poll(polled, 0)
-			lost = err == nil && polled[0].Revents&(unix.POLLERR|unix.POLLHUP) != 0
-		})
+	raw, err := file.SyscallConn()
+	if err != nil {
+		return 0, err
 	}
-	return lost
+	polled := []unix.PollFd{{Events: unix.POLLOUT}}
+	closed := raw.Control(func(fd uintptr) {
+		polled[0].Fd = int32(fd)
+		_, err = unix.Poll(polled, timeoutMs)
+	})
+	return polled[0].Revents, errors.Join(closed, err)
 }
 
 // SignalNamed returns the signal with a name such as HUP or sigusr1, or 0 if there is none.

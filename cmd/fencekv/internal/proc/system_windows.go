@@ -38,6 +38,7 @@ func ignoredAtStart() []syscall.Signal { return nil }
 func catch(chan<- os.Signal, bool)     {}
 func dieOfInterrupt()                  {}
 func flushSignals()                    {}
+func awaitRoom(io.Writer) bool         { return false }
 
 func signalName(s syscall.Signal) string { return s.String() }
 
