@@ -36,6 +36,20 @@ START = """
         wait_for(lambda: any(fields.items() <= report.items() for report in reports()))
 """
 
+# Gives the log a SysLogHandler whose server reads nothing.
+FULL_SYSLOG = """
+    import logging.handlers, socket
+    syslog = logging.handlers.SysLogHandler()
+    syslog.socket.close()
+    syslog.socket, server = socket.socketpair(type=socket.SOCK_DGRAM)
+    syslog.unixsocket = True
+    try:
+        while True:
+            syslog.socket.send(b"line", socket.MSG_DONTWAIT)
+    except BlockingIOError:
+        logging.getLogger().addHandler(syslog)
+"""
+
 # Each step makes the client log, or call on_error, before the work that the worker waits for.
 WORK = """
     sick = []
@@ -88,6 +102,37 @@ class BlockedLog(Story):
             handler.acquire()
         """
         self.assert_parts_print([setup, WORK, "os._exit(0)"], "worked")
+
+    def test_exit_with_a_blocked_socket(self) -> None:
+        for on_error in "None", "logging.warning":
+            with self.subTest(on_error):
+                code = f"""
+                    config = kv.config(key + "/", check=lambda d: d["n"] > 0, on_error={on_error})
+                    kv.put(key + "/n", "0")
+                    wait_for(lambda: str(syslog.lock).startswith("<locked"))
+                    kv.put(key + "/n", "1")
+                    print("worked")
+                """
+                self.assert_parts_print([FULL_SYSLOG, code], "worked")
+
+    def test_on_change_waits_for_a_slow_on_error(self) -> None:
+        code = """
+            fencekv._relay._STALL = 600
+            def on_error(error):
+                kv.put(key + "/n", "2")
+                wait_for(lambda: checked[-1] == 2)
+                time.sleep(0.2)
+                calls.append("on_error")
+            def check(document):
+                checked.append(document["n"])
+                return document["n"] > 0
+            calls, checked = [], []
+            kv.config(key + "/", check=check, on_change=calls.append, on_error=on_error)
+            kv.put(key + "/n", "0")
+            wait_for(lambda: calls)
+            print(calls[0])
+        """
+        self.assert_parts_print([code], "on_error")
 
     def test_with_an_on_error_that_logs(self) -> None:
         parts = ["block(); on_error = logging.warning", WORK, "os._exit(0)"]

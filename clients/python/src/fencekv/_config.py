@@ -328,6 +328,8 @@ class _Follower:
         return document if checked is None or checked is True else checked
 
     def _use(self, value: object, digest: str) -> None:
+        if self._options.on_change:
+            self._errors.flush()  # or on_error would get an earlier refusal after this change
         previous, self._current = self._current, _Value(digest, value)
         try:
             if previous:

@@ -17,7 +17,7 @@ from functools import partial
 from typing import Any
 
 from . import _fork
-from ._relay import Relay
+from ._relay import Relay, time_to_stall
 
 _POLL = 0.02  # seconds
 
@@ -120,6 +120,19 @@ def _is_full(handler: Any) -> bool:
 def _flush() -> None:
     if relay := _relays.get(os.getpid()):
         relay.flush()
+    for handler in _handlers():
+        _unlock(handler)
+
+
+def _unlock(handler: logging.Handler) -> None:
+    """Replace a lock that a stalled relay may hold, because the end of logging waits for it."""
+    timeout = time_to_stall()
+    if timeout is None or not handler.lock:
+        return
+    if handler.lock.acquire(timeout=timeout):
+        handler.lock.release()
+    else:
+        handler.createLock()
 
 
 # The newest function runs first. So this follows the farewells of reports, and precedes the end of

@@ -17,8 +17,17 @@ from . import _cancel, _fork
 
 WAIT = 0.5  # seconds that a caller waits for its message
 LIMIT = 1000  # messages in the queue
-_STALL = 5  # seconds for one message, after which the exit waits no longer
+_STALL = 5  # seconds for one message, after which flush waits no longer
 _POLL = 0.01  # seconds
+
+_deliveries: dict[Relay, float] = {}  # when each delivery that is under way began
+
+
+def time_to_stall() -> float | None:
+    """Return the seconds until all deliveries under way have stalled, or None if there is none."""
+    if began := _deliveries.copy().values():
+        return max(max(began) + _STALL - time.monotonic(), 0)
+    return None
 
 
 class Relay:
@@ -60,6 +69,7 @@ class Relay:
             if time.monotonic() > max(earliest_end, self._progress_at + _STALL):
                 return
             time.sleep(_POLL)
+            _fork.halt_if_inherited()
 
     def _start(self) -> None:
         if not sys.is_finalizing():  # older Pythons would wait forever for the thread
@@ -87,11 +97,13 @@ class Relay:
         self.is_behind = False
 
     def _deliver(self, deliver: Callable[[], object]) -> None:
-        self._progress_at = time.monotonic()
+        self._progress_at = _deliveries[self] = time.monotonic()
         try:
             deliver()
         except (SystemExit, _cancel.Cancelled):  # sys.exit, or the end of the receiver's event loop
             pass
         except Exception:  # as logging treats a handler that fails
             traceback.print_exc()
+        finally:
+            del _deliveries[self]
         _fork.halt_if_inherited()
