@@ -23,7 +23,7 @@ func Load(path string) (Tree, error) { return Reader{}.Load(path) }
 
 // Limits for a directory. The files that are parsed count as one file.
 const (
-	maxValueFile = 4<<20 + 4 // the largest value of any store, saved as UTF-32
+	maxValueFile = 4<<20 + 4 // the largest value of any store, saved as UTF-16 with CR LF
 	maxDirBytes  = 1 << 30
 )
 
@@ -57,6 +57,8 @@ func (r Reader) readDir(dir string) (Tree, Kinds, error) {
 			p.parseFile(f.path, f.format, data)
 		} else if before, twice := p.tree[f.key]; twice {
 			p.report(secondValue(f.path, 0, f.key, before))
+		} else if mistake := textfile.CheckValue(f.path, data); mistake != nil && r.Files != ExactValues {
+			p.report(mistake)
 		} else {
 			p.tree[f.key] = Value{Data: r.valueOf(data), Position: f.path}
 		}

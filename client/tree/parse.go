@@ -43,8 +43,10 @@ func splitName(name string) (f Format, rest string) {
 	return "", name
 }
 
-// Parse reads text, the content of a file in UTF-8 or UTF-16 with any line ending. The name in file is
-// only used in errors. It reports the mistakes that it finds, joined into one error. Each is an *Error.
+// Parse reads text, the content of a file in UTF-8, or in UTF-16 with a byte order mark. It may have any
+// line ending. The name in file is only used in errors.
+//
+// Parse reports the mistakes that it finds, joined into one error. Each is an *Error.
 // The tree then has the keys that could be read.
 //
 // All documents of a YAML file make one tree. A key that is in two of them is a mistake.

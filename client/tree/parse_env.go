@@ -89,9 +89,6 @@ func parseEnvValue(from string, known envVariables) (value, left, problem string
 		if invisible := textfile.InvisibleEdge(value); invisible != "" {
 			return "", "", "has " + invisible + ". Delete it, or put the value in single quotes"
 		}
-		if strings.ContainsRune(value, 0) {
-			return "", "", "has " + textfile.Describe(0) + ", so the file is damaged or not text"
-		}
 		if strings.HasPrefix(value, "“") || strings.HasPrefix(value, "‘") {
 			return "", "", "begins with a curly quote. Type straight quotes instead"
 		}

@@ -19,10 +19,6 @@ const propertiesSpace = " \t\f"
 // parseProperties reads a Java .properties file. It gives the library one entry at a time, because
 // that knows no lines, and keeps only the last of two entries with the same name.
 func (p *parser) parseProperties(text []byte) {
-	if i := bytes.IndexByte(text, 0); i >= 0 {
-		p.fail(textfile.LineAt(text, i), "has %s, so the file is damaged or not text", textfile.Describe(0))
-		return
-	}
 	if !p.checkLines(text, "#!") {
 		return
 	}

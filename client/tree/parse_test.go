@@ -139,7 +139,7 @@ var unclear = [][2]string{
 	{"A=1\n\u200bB=1\n", "f.env:2: the name has a zero-width space"},
 	{"A=1\u200b\n", "f.env:1: A has a zero-width space"},
 	{"A=“x”\n", "f.env:1: A begins with a curly quote"},
-	{"A=1\nB=2\x00\x00", "f.env:2: B has a zero byte"},
+	{"A=1\nB=2\x00\x00", "f.env:2: has a zero byte"},
 	{"a=1\n\na=2\n", "f.properties:3: a already has a value, at f.properties:1"},
 	{"a=1,\\\n", "f.properties:1: is cut off"},
 	{"a=1\ndir=C:\\users\n", `f.properties:2: has \u without four`},
@@ -342,6 +342,24 @@ func TestNoSavedFormChangesATree(t *testing.T) {
 			if err != nil || exactErr != nil || string(got[name].Data) != want["k0"] || string(exact[name].Data) != data {
 				t.Fatalf("%q as %s is %q, %v, and exactly %q, %v", want["k0"], name, got[name].Data, err, exact[name].Data, exactErr)
 			}
+		}
+	}
+}
+
+// If this fails, a text in UTF-32 silently becomes a binary value, or a binary file is refused.
+func TestDirectoryWithOtherEncodings(t *testing.T) {
+	for _, form := range saved.RefusedForms("text\n") {
+		dir := writeFiles(t, texts{"k": string(form.Data)})
+		got, err := tree.Load(dir)
+		if !strings.Contains(form.Name, "BOM") { // nothing shows that it is text
+			if err != nil || string(got["k"].Data) != string(form.Data) {
+				t.Errorf("%s became %q, %v", form.Name, got["k"].Data, err)
+			}
+		} else if err == nil || !strings.HasSuffix(err.Error(), "k: is in UTF-32. Save the file as UTF-8") {
+			t.Errorf("%s: %v", form.Name, err)
+		}
+		if exact, err := (tree.Reader{Files: tree.ExactValues}).Load(dir); err != nil || string(exact["k"].Data) != string(form.Data) {
+			t.Errorf("%s became exactly %q, %v", form.Name, exact["k"].Data, err)
 		}
 	}
 }

@@ -16,8 +16,14 @@ func ReadPEM(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if decoded, err := textfile.Decode(path, text); err == nil { // comments between the blocks may be in any encoding
+	begin := []byte("-----BEGIN ")
+	decoded, err := textfile.Decode(path, text)
+	switch {
+	case err == nil:
 		text = decoded
+	case bytes.Contains(text, begin): // comments between the blocks may be in any encoding
+	case bytes.Contains(bytes.ReplaceAll(text, []byte{0}, nil), begin): // the blocks are in one that we don't read
+		return nil, err
 	}
 	text = bytes.ReplaceAll(text, []byte("\ufeff"), nil) // from files that were joined
 	starts := append(blockStart.FindAllIndex(text, -1), []int{len(text)})

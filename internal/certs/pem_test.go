@@ -26,7 +26,12 @@ func TestReadPEM(t *testing.T) {
 			t.Errorf("%s: %q, %v", form.Name, got, err)
 		}
 	}
-	for _, comment := range []string{"Autorit\xe9\n", "# -----BEGIN CERTIFICATE-----\n"} {
+	for _, form := range saved.RefusedForms(block) {
+		if _, err := read(string(form.Data)); err == nil || !strings.HasSuffix(err.Error(), "Save the file as UTF-8") {
+			t.Errorf("%s: %v", form.Name, err)
+		}
+	}
+	for _, comment := range []string{"Autorit\xe9\n", "\x00\n", "# -----BEGIN CERTIFICATE-----\n"} {
 		if _, err := read(comment + block); err != nil {
 			t.Errorf("after %q: %v", comment, err)
 		}

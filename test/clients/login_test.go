@@ -152,6 +152,11 @@ list(concurrent.futures.ThreadPoolExecutor(40).map(kv.get, ["job/python"] * 40))
 assert 3 < len(calls) < 12, len(calls)`},
 		"js": counterparts.JavaScript(t).Eval(`import { Client } from "../../clients/javascript/fencekv.js";
 import { rejects } from "node:assert";
+import { writeFileSync } from "node:fs";
+const loginTokenFile = process.env.SCRATCH + "/token";
+writeFileSync(loginTokenFile, "\ufeffhidden", "utf16le");
+await rejects(Client.fromEnv({ loginTokenFile }).get("job/js"), { message: /Save it as UTF-8/ });
+
 let tokens;
 const kv = Client.fromEnv({ loginToken: async () => tokens[0] });
 for (tokens of [null, [null], [""], ["hidden word"], ["hidden".repeat(11000)]]) {
@@ -170,7 +175,7 @@ if (!tokens) throw new Error("the watch has not logged in");`),
 		t.Run(name, func(t *testing.T) {
 			cmd := process(t, program[0], program[1:]...)
 			cmd.Env = append(os.Environ(), "FENCEKV_ADDR="+node.URL, "TOKEN="+token, "PYTHONPATH=../../clients/python/src",
-				"FENCEKV_AUTH_TOKEN=ignored", "FENCEKV_LOGIN_TOKEN_FILE=ignored")
+				"FENCEKV_AUTH_TOKEN=ignored", "FENCEKV_LOGIN_TOKEN_FILE=ignored", "SCRATCH="+t.TempDir())
 			if output, err := cmd.CombinedOutput(); errors.Is(err, exec.ErrNotFound) {
 				t.Skip(err)
 			} else if err != nil {

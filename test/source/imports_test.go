@@ -258,7 +258,7 @@ func standardRule() rule {
 		"httpapi/wire/":           {},
 		"fsm/codec/":              {},
 		"internal/certs/":         {},
-		"internal/text/textfile/": {},
+		"internal/text/textfile/": {"golang.org/x/text/encoding/unicode", "golang.org/x/text/transform"},
 		"client/":                 {"github.com/cenkalti/backoff/v5"},
 	}
 	free := []string{"client/tree/", "client/buckets/", "client/koanf/"} // only their users carry what they import

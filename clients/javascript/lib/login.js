@@ -93,6 +93,7 @@ async function readToken(source, limitMs) {
     const token = typeof text === "string" ? text.trim() : "";
     if (token.length > 64 * 1024) throw new Error("it is larger than 64 KiB");
     if (/^[!-~]+$/.test(token)) return token;
+    if (!isFunction && token.includes("\0")) throw new Error("it is not UTF-8. Save it as UTF-8");
     throw new Error("it is not one word of visible ASCII");
   } catch (cause) {
     const where = isFunction ? 'the option "loginToken"' : `the file ${source}`;

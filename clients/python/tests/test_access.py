@@ -65,13 +65,15 @@ class Access(Story):
     def test_secret_from_any_editor(self) -> None:
         """Windows PowerShell saves UTF-16, and Notepad may add a byte order mark."""
         file, secret = self.folder / "secret", self.cluster.facts["secret"]
-        for encoding in "utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be":
-            for text in f"{secret}\r\n", f"\ufeff{secret}\r":
-                file.write_bytes(text.encode(encoding))
-                with self.subTest(encoding), self.connect(auth_token_file=file, timeout=45) as kv:
-                    self.raises(fencekv.NotFoundError, kv.get, "missing")
-        file.write_bytes(secret.encode("utf-16")[:-1])
-        self.raises(ValueError, self.connect, auth_token_file=file)
+        for encoding in "utf-8", "utf-16-le", "utf-16-be":
+            file.write_bytes(f"\ufeff{secret}\r\n".encode(encoding))
+            with self.subTest(encoding), self.connect(auth_token_file=file, timeout=45) as kv:
+                self.raises(fencekv.NotFoundError, kv.get, "missing")
+        cut_off = secret.encode("utf-16")[:-1]
+        for data in cut_off, *map(secret.encode, ["utf-16-le", "utf-32", "utf-32-be"]):
+            file.write_bytes(data)
+            refusal = self.raises(ValueError, self.connect, auth_token_file=file)
+            self.assertIn("Save it as UTF-8", str(refusal))
 
     def test_certificates_are_read_again(self):
         """Go: TestCertificatesAreReadAgain."""

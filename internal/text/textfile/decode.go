@@ -2,12 +2,12 @@ package textfile
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
-	"slices"
 	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	encoding "golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 const byteOrderMark = "\ufeff"
@@ -15,65 +15,112 @@ const byteOrderMark = "\ufeff"
 // Decode returns the text in data, the bytes of the file with this name. It does not change data.
 func Decode(name string, data []byte) ([]byte, error) {
 	if bytes.IndexByte(data, '\r') >= 0 {
-		data = slices.Clone(data)
+		data = bytes.Clone(data)
 	}
 	return decode(name, data)
 }
 
 // decode is Decode, but may overwrite data.
 func decode(name string, data []byte) ([]byte, error) {
-	data, err := narrow(name, data)
+	text, err := fromUTF16(name, data)
 	if err != nil {
 		return nil, err
 	}
-	text := unixLines(bytes.TrimLeft(data, byteOrderMark))
+	text = tidy(text)
+	if at := bytes.IndexByte(text, 0); at >= 0 {
+		return nil, zeroByte(name, text, at)
+	}
 	if utf8.Valid(text) {
 		return text, nil
 	}
 	for at := 0; ; {
 		r, size := utf8.DecodeRune(text[at:])
 		if r == utf8.RuneError && size == 1 {
-			return nil, &Error{File: name, Line: LineAt(text, at), Text: fmt.Sprintf("is not UTF-8: it has the byte 0x%02X. Save the file as UTF-8", text[at])}
+			return nil, wrongEncoding(name, LineAt(text, at), fmt.Sprintf("is not UTF-8: it has the byte 0x%02X", text[at]))
 		}
 		at += size
 	}
 }
 
-// narrow converts UTF-16 and UTF-32 to UTF-8. It returns other data as it is.
-func narrow(name string, data []byte) ([]byte, error) {
-	e := wideEncodingOf(data)
-	if e.width == 0 {
-		return data, nil
-	}
-	text, complete := e.toUTF8(data)
-	if !complete {
-		text = unixLines(text)
-		return nil, &Error{File: name, Line: LineAt(text, len(text)), Text: fmt.Sprintf("begins as UTF-%d, but is cut off or damaged here", 8*e.width)}
-	}
-	return bytes.TrimLeft(text, byteOrderMark), nil
-}
-
 // DecodeTemplate is like Decode for a text that is copied into a file for another program. A text in
 // an unknown encoding, such as Latin-1, stays as it is. With exact, so do UTF-8 and all line ends.
 func DecodeTemplate(name string, data []byte, exact bool) ([]byte, error) {
-	text, err := narrow(name, data)
-	if err != nil || exact || !utf8.Valid(text) {
-		return text, err
+	text, err := fromUTF16(name, data)
+	if err != nil {
+		return nil, err
 	}
-	return Decode(name, data)
+	// A template may separate its values by zero bytes. In a wide encoding, they also split each action's braces.
+	if at := bytes.IndexByte(text, 0); at >= 0 && !bytes.Contains(text, []byte("{{")) {
+		return nil, zeroByte(name, text, at)
+	}
+	if exact || !utf8.Valid(text) {
+		return text, nil
+	}
+	return tidy(bytes.Clone(text)), nil
 }
 
 // DecodeValue is like Decode for a file that may be binary, which it returns as it is.
 func DecodeValue(data []byte) (value []byte, isText bool) {
-	e := wideEncodingOf(data)
 	text, err := Decode("", data)
 	switch {
 	case err != nil || bytes.ContainsFunc(text, isBinary):
 		return data, false
-	case e.width > 0 && (!e.marked || !isPlausible(text)):
+	case hasMarkOfUTF16(data) && !isPlausible(text):
 		return data, false
 	}
 	return text, true
+}
+
+// CheckValue refuses a file that says that it is text, but that DecodeValue would take for binary.
+func CheckValue(name string, data []byte) *Error {
+	if hasMarkOfUTF32(data) {
+		return wrongEncoding(name, 0, "is in UTF-32")
+	}
+	return nil
+}
+
+// fromUTF16 converts data to UTF-8 if it has the byte order mark of UTF-16. It returns other data as it is.
+func fromUTF16(name string, data []byte) ([]byte, error) {
+	if mistake := CheckValue(name, data); mistake != nil {
+		return nil, mistake
+	}
+	if !hasMarkOfUTF16(data) {
+		return data, nil
+	}
+	text, _, err := transform.Bytes(encoding.BOMOverride(transform.Nop), data)
+	// The library reports no bad input, but puts U+FFFD in its place.
+	if before, _, isDamaged := bytes.Cut(text, []byte("\ufffd")); isDamaged || err != nil {
+		before = tidy(before)
+		return nil, wrongEncoding(name, LineAt(before, len(before)), "begins as UTF-16, but is cut off or damaged here")
+	}
+	return text, nil
+}
+
+// tidy removes byte order marks from the start of text, and replaces CR LF and CR by LF. It works in place, because
+// with a copy, refusing a large file takes more than the 200 MB that TestGrowth allows.
+func tidy(text []byte) []byte {
+	text = bytes.TrimLeft(text, byteOrderMark)
+	first := bytes.IndexByte(text, '\r')
+	if first < 0 {
+		return text
+	}
+	out := text[:first]
+	for i := first; i < len(text); i++ {
+		if text[i] != '\r' {
+			out = append(out, text[i])
+		} else if i+1 == len(text) || text[i+1] != '\n' {
+			out = append(out, '\n')
+		}
+	}
+	return out
+}
+
+func zeroByte(name string, text []byte, at int) *Error {
+	return wrongEncoding(name, LineAt(text, at), "has a zero byte, so it is damaged or not UTF-8")
+}
+
+func wrongEncoding(name string, line int, problem string) *Error {
+	return &Error{File: name, Line: line, Text: problem + ". Save the file as UTF-8"}
 }
 
 // isBinary reports whether r is a control character that text files don't have.
@@ -93,71 +140,13 @@ func isPlausible(text []byte) bool {
 
 // HasByteOrderMark reports whether data begins with the mark of any encoding.
 func HasByteOrderMark(data []byte) bool {
-	return bytes.HasPrefix(data, []byte(byteOrderMark)) || wideEncodingOf(data).marked
+	return bytes.HasPrefix(data, []byte(byteOrderMark)) || hasMarkOfUTF16(data) || hasMarkOfUTF32(data)
 }
 
-// unixLines replaces CR LF and CR by LF, in place.
-func unixLines(text []byte) []byte {
-	first := bytes.IndexByte(text, '\r')
-	if first < 0 {
-		return text
-	}
-	out := text[:first]
-	for i := first; i < len(text); i++ {
-		if text[i] != '\r' {
-			out = append(out, text[i])
-		} else if i+1 == len(text) || text[i+1] != '\n' {
-			out = append(out, '\n')
-		}
-	}
-	return out
+func hasMarkOfUTF16(data []byte) bool {
+	return bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff"))
 }
 
-// wideEncoding is UTF-16 or UTF-32.
-type wideEncoding struct {
-	width  int // bytes of a unit; 0 for UTF-8
-	order  binary.ByteOrder
-	marked bool // the file begins with a byte order mark
-}
-
-// wideEncodingOf finds the encoding by its byte order mark, or by the zeros in a first character
-// that is ASCII.
-func wideEncodingOf(data []byte) wideEncoding {
-	for _, width := range []int{4, 2} {
-		for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-			if e := (wideEncoding{width: width, order: order}); len(data) >= width {
-				first := e.unit(data)
-				if e.marked = first == '\ufeff'; e.marked || first >= '\t' && first < utf8.RuneSelf {
-					return e
-				}
-			}
-		}
-	}
-	return wideEncoding{}
-}
-
-func (e wideEncoding) unit(data []byte) rune {
-	if e.width == 2 {
-		return rune(e.order.Uint16(data))
-	}
-	return rune(e.order.Uint32(data))
-}
-
-// toUTF8 converts data up to its first mistake.
-func (e wideEncoding) toUTF8(data []byte) (text []byte, complete bool) {
-	text = make([]byte, 0, len(data)/e.width+len(byteOrderMark))
-	for ; len(data) >= e.width; data = data[e.width:] {
-		r := e.unit(data)
-		if e.width == 2 && utf16.IsSurrogate(r) && len(data) >= 4 {
-			data = data[2:]
-			if r = utf16.DecodeRune(r, e.unit(data)); r == utf8.RuneError {
-				return text, false
-			}
-		}
-		if !utf8.ValidRune(r) {
-			return text, false
-		}
-		text = utf8.AppendRune(text, r)
-	}
-	return text, len(data) == 0
+func hasMarkOfUTF32(data []byte) bool {
+	return bytes.HasPrefix(data, []byte("\xff\xfe\x00\x00")) || bytes.HasPrefix(data, []byte("\x00\x00\xfe\xff"))
 }

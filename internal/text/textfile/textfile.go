@@ -1,10 +1,10 @@
-// Package textfile reads the text files that people give to fencekv. However an editor has saved a
-// file, the result is UTF-8 without a byte order mark, and its lines end in a line feed.
+// Package textfile reads the text files that people give to fencekv. A file is in UTF-8, or in UTF-16
+// with a byte order mark. The result is UTF-8 without that mark, and its lines end in a line feed.
 //
 // A mistake has a place and a cause. It may quote a name, or a word of the format such as NaN, but never
 // a part of a value: no parser knows which values are secret. That holds for all users of Error.
 //
-// The Go client imports this package, so it uses no other module.
+// The Go client imports this package, so it uses no other module than golang.org/x/text.
 package textfile
 
 import (

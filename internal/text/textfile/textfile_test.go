@@ -31,9 +31,36 @@ func TestSavedForms(t *testing.T) {
 			t.Errorf("%s as a value: %q, and the input is now %q", form.Name, got, form.Data)
 		}
 	}
-	for _, unmarked := range []string{"a\x00=\x001\x00", "\x00a\x00=\x001"} {
-		if got, err := textfile.Decode("f", []byte(unmarked)); err != nil || string(got) != "a=1" {
-			t.Errorf("%q: %q, %v", unmarked, got, err)
+}
+
+// If this fails, a file in another encoding is misread, or people aren't told what to do about it.
+func TestRefusedForms(t *testing.T) {
+	for _, text := range []string{"a={{.a}}\n", "이름={{.a}}\n"} {
+		for _, form := range saved.RefusedForms(text) {
+			_, parsed := textfile.Decode("f", form.Data)
+			_, template := textfile.DecodeTemplate("f", form.Data, false)
+			_, exact := textfile.DecodeTemplate("f", form.Data, true)
+			for _, err := range []error{parsed, template, exact} {
+				if err == nil || !strings.HasSuffix(err.Error(), "Save the file as UTF-8") {
+					t.Errorf("%q in %s: %v", text, form.Name, err)
+				}
+			}
+		}
+	}
+}
+
+// If this fails, render writes other bytes than its template has.
+func TestTemplates(t *testing.T) {
+	for _, c := range []struct{ data, want, exact string }{
+		{"\ufeff{{.a}}\r\n", "{{.a}}\n", "\ufeff{{.a}}\r\n"},
+		{"\xff\xfea\x00\r\x00\n\x00", "a\n", "a\r\n"},
+		{"caf\xe9={{.a}}\r\n", "caf\xe9={{.a}}\r\n", "caf\xe9={{.a}}\r\n"},
+		{"{{.a}}\x00{{.b}}\x00", "{{.a}}\x00{{.b}}\x00", "{{.a}}\x00{{.b}}\x00"},
+	} {
+		for exact, want := range map[bool]string{false: c.want, true: c.exact} {
+			if got, err := textfile.DecodeTemplate("f", []byte(c.data), exact); err != nil || string(got) != want {
+				t.Errorf("%q with exact=%v: %q, %v", c.data, exact, got, err)
+			}
 		}
 	}
 }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import os
 import re
 import threading
@@ -37,7 +38,7 @@ class Credential:
         secret = self.secret
         if self._file:
             with open(self._file, "rb") as file:
-                secret = _decode_text(file.read(8 * _MAX_CREDENTIAL))  # even as UTF-32
+                secret = _decode_text(self._file, file.read(4 * _MAX_CREDENTIAL))  # even as UTF-16
         if not re.fullmatch("[!-~]*", secret.strip()):
             raise ValueError("the credential is not one word of visible ASCII\nPass only a secret.")
         if len(secret.strip()) > _MAX_CREDENTIAL:
@@ -144,12 +145,10 @@ class Login:
         return token
 
 
-def _decode_text(data: bytes) -> str:
-    """Return the text of a file, however an editor has saved it.
-
-    UTF-16 and UTF-32 show by a byte order mark, or by the zeros in a first character that is ASCII.
-    """
-    for encoding, width in ("utf-32-le", 4), ("utf-32-be", 4), ("utf-16-le", 2), ("utf-16-be", 2):
-        if re.fullmatch("[\ufeff\t-\x7f]", data[:width].decode(encoding, "replace")):
-            return data.decode(encoding, "replace").lstrip("\ufeff")
-    return data.decode("utf-8", "replace").lstrip("\ufeff")
+def _decode_text(name: str, data: bytes) -> str:
+    """Return the text of a file in UTF-8, or in UTF-16 with a byte order mark."""
+    is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    text = data.decode("utf-16" if is_utf16 else "utf-8-sig", "replace")
+    if "\0" in text or "\ufffd" in text:
+        raise ValueError(f"{name} is damaged or not UTF-8\nSave it as UTF-8.")
+    return text

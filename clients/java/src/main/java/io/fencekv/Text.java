@@ -1,15 +1,13 @@
 package io.fencekv;
 
+import static java.nio.charset.StandardCharsets.UTF_16;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.IOException;
 import java.io.InputStream;
-import java.nio.charset.Charset;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.HexFormat;
-import java.util.regex.Pattern;
-import java.util.stream.Stream;
 
 /** Converts text for requests and messages, and reads it from files. */
 final class Text {
@@ -47,8 +45,8 @@ final class Text {
   }
 
   /**
-   * Reads a file that begins with ASCII or a byte order mark, in any encoding of Unicode. A name
-   * that leads to no file may be the secret itself, so the error then names only the setting.
+   * Reads a file in UTF-8, or in UTF-16 with a byte order mark. A name that leads to no file
+   * may be the secret itself, so the error then names only the setting.
    */
   static String read(String setting, Path file) {
     byte[] data;
@@ -64,11 +62,12 @@ final class Text {
     if (data.length > MAX_FILE) {
       throw new IllegalArgumentException(file + " is larger than 4 MiB");
     }
-    return Stream.of("UTF-32LE", "UTF-32BE", "UTF-16LE", "UTF-16BE")
-        .map(name -> new String(data, Charset.forName(name)))
-        .filter(Pattern.compile("^[\\x{feff}\\t-~]").asPredicate())
-        .findFirst()
-        .orElseGet(() -> new String(data, UTF_8))
-        .replaceFirst("^\\x{feff}", "");
+    String start = HexFormat.of().formatHex(data, 0, Math.min(data.length, 2));
+    boolean isUtf16 = start.equals("fffe") || start.equals("feff");
+    String text = new String(data, isUtf16 ? UTF_16 : UTF_8).replaceFirst("^\\x{feff}", "");
+    if (text.trim().indexOf(0) >= 0) { // some programs end a PEM file with a zero byte
+      throw new IllegalArgumentException(file + " is damaged or not UTF-8. Save it as UTF-8");
+    }
+    return text;
   }
 }

@@ -56,7 +56,13 @@ class SettingsTest {
     for (String encoding : List.of("UTF-8", "UTF-16LE", "UTF-16BE", "UTF-32LE", "UTF-32BE")) {
       for (String mark : List.of("", Character.toString(0xfeff))) {
         Path file = Files.write(folder.resolve("s"), (mark + "fkv_1\r\n").getBytes(encoding));
-        assertEquals("fkv_1", Credential.check(Text.read("the setting", file)), encoding);
+        boolean isMarkedUtf16 = encoding.startsWith("UTF-16") && !mark.isEmpty();
+        if (encoding.equals("UTF-8") || isMarkedUtf16) {
+          assertEquals("fkv_1", Credential.check(Text.read("the setting", file)), encoding);
+        } else {
+          var e = assertThrows(IllegalArgumentException.class, () -> Text.read("it", file));
+          assertTrue(e.getMessage().contains("Save it as UTF-8"), e.getMessage());
+        }
       }
     }
   }
