@@ -25,7 +25,7 @@ func (r *Record) Policy() Policy {
 	return RepeatedTrial
 }
 
-// SetPolicy stores a policy in the fields that all releases read.
+// SetPolicy stores a policy in the record's fields.
 func (r *Record) SetPolicy(p Policy) {
 	r.RepeatTrial, r.AllowsStops = p.HasSuccessors(), p == SurvivorTrial
 }

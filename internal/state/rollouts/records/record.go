@@ -14,7 +14,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// Record is the stored form. Every release reads it, and drops the fields that it doesn't know when it writes.
+// Record is the stored form. An older node drops the fields that it doesn't know when it writes.
 type Record struct {
 	Phase    string `json:"phase"`
 	Holder   string `json:"holder"`
