@@ -2,9 +2,15 @@ package cluster_test
 
 import (
 	"fmt"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/fencekv/fencekv/internal/trouble"
 )
 
 // If the log behind the newest snapshot grows too long, restarts are slow. If snapshots are too
@@ -55,6 +61,57 @@ func TestSnapshotIsTakenWhenTheLogBehindItIsLong(t *testing.T) {
 		time.Sleep(time.Hour)
 		if at := newest(); at <= first {
 			t.Fatalf("no snapshot for an hour, with %d entries behind the newest", index()-first)
+		}
+	})
+}
+
+// failingSnapshots can't be written while full is set.
+type failingSnapshots struct {
+	raft.SnapshotStore
+	full *atomic.Bool
+}
+
+func (s failingSnapshots) Create(version raft.SnapshotVersion, index, term uint64, servers raft.Configuration, serversIndex uint64,
+	transport raft.Transport,
+) (raft.SnapshotSink, error) {
+	if s.full.Load() {
+		return nil, syscall.ENOSPC
+	}
+	return s.SnapshotStore.Create(version, index, term, servers, serversIndex, transport)
+}
+
+// If this fails, a node writes one failing snapshot after the other, its alert comes and goes, or it gives up for good.
+func TestFailedSnapshotsBackOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newSimNet(t, 1, "n1")
+		defer net.close()
+		w := newSimWorld(t, net)
+		w.awaitLeader("")
+		net.crash("n1")
+		var full atomic.Bool
+		full.Store(true)
+		machine := net.nodes["n1"]
+		machine.interval, machine.stores.Snapshots = time.Second, failingSnapshots{machine.stores.Snapshots, &full}
+		net.start("n1")
+		w.awaitLeader("")
+		for i := range 2 * simSnapshotEntries {
+			if _, err := w.put("n1", fmt.Sprint("r", i)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for second := range 300 {
+			time.Sleep(time.Second)
+			if !net.hasTrouble("n1", trouble.Snapshot) {
+				t.Fatalf("no trouble is reported after %d s", second+1)
+			}
+		}
+		if failures := net.node("n1").Status().SnapshotFailures; failures < 5 || failures > 12 {
+			t.Errorf("%d snapshots have failed in five minutes", failures)
+		}
+		full.Store(false)
+		time.Sleep(62 * time.Second)
+		if taken, _ := machine.stores.Snapshots.List(); len(taken) == 0 || net.hasTrouble("n1", trouble.Snapshot) {
+			t.Errorf("a minute after there is space again: %d snapshots, and the troubles %v", len(taken), net.node("n1").Troubles().Current())
 		}
 	})
 }

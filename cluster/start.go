@@ -238,7 +238,8 @@ func (c *Config) openParts() (err error) {
 		}
 	}
 	if c.Stores == nil {
-		if c.Stores, err = storage.Open(storage.Config{Dir: c.Dir, Logger: c.Logger.Named("stores"), Keys: c.Identity.keys}); err != nil {
+		c.Stores, err = storage.Open(storage.Config{Dir: c.Dir, Logger: c.Logger.Named("stores"), Keys: c.Identity.keys, StorageLow: c.StorageLow})
+		if err != nil {
 			return err
 		}
 		if err := c.checkStored(); err != nil {

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -94,6 +95,49 @@ func TestSnapshotOnFullDisk(t *testing.T) {
 	must(t, s.Close())
 	runtime.KeepAlive(sink)
 	runtime.GC() // closes the file that Raft has left open, so that the disk can be unmounted
+}
+
+// If this fails, a snapshot, backup or upload takes the space of the log, or a backup elsewhere fails for a full log.
+func TestLargeFilesLeaveRoom(t *testing.T) {
+	const segment, mark = 1 << 20, 10 << 20
+	disk := harness.NewDisk(t, 48)
+	s, err := Open(Config{Dir: disk.Path(), StorageLow: mark, segmentSize: segment})
+	must(t, err)
+	defer s.Close()
+	// write returns the free space at the first failure.
+	write := func(w io.Writer) (free int64, err error) {
+		for i, part := 0, make([]byte, 64<<10); i < 1000 && err == nil; i++ {
+			_, err = w.Write(part)
+		}
+		return disk.Free(), err
+	}
+
+	_, trans := raft.NewInmemTransport("n1")
+	sink, err := s.Snapshots.Create(1, 1, 1, raft.Configuration{}, 1, trans)
+	must(t, err)
+	if free, err := write(sink); err == nil || free < 3*segment-64<<10 || free > 5*segment {
+		t.Errorf("a snapshot leaves %d bytes: %v", free, err)
+	}
+	must(t, sink.Cancel())
+
+	beside, err := os.Create(filepath.Join(disk.Path(), "backup"))
+	must(t, err)
+	defer beside.Close()
+	if free, err := write(s.Room.Writer(beside)); err == nil || free < mark || free > mark+3*segment {
+		t.Errorf("a backup leaves %d bytes: %v", free, err)
+	}
+	must(t, s.Room.CheckSnapshot(4<<20))
+	if s.Room.CheckSnapshot(12<<20) == nil {
+		t.Error("a snapshot that is larger than the free space fits")
+	}
+
+	disk.Fill(1)
+	elsewhere, err := os.Create(filepath.Join(t.TempDir(), "backup"))
+	must(t, err)
+	defer elsewhere.Close()
+	if _, err := write(s.Room.Writer(elsewhere)); err != nil {
+		t.Errorf("a backup on another disk: %v", err)
+	}
 }
 
 // If this fails, a node accepts large writes on a full disk, refuses them for good, or loses the small ones that still fit.

@@ -24,6 +24,22 @@ func (s *Stores) Scrub(index uint64) (clean bool, err error) {
 	return s.scrub(index)
 }
 
+// RemoveOldSnapshots removes the snapshots before the newest one that can be read, and returns the index of that one.
+// Their space is free when it returns.
+func (s *Stores) RemoveOldSnapshots() (kept uint64, err error) {
+	if s.snapshots == nil {
+		return 0, nil
+	}
+	if err := s.own.checkDir(); err != nil {
+		return 0, err
+	}
+	if kept, err = confirmDamage(s.snapshots.dir, s.snapshots.newestReadable); err != nil {
+		return 0, err
+	}
+	defer s.Pace.Flush()
+	return kept, s.snapshots.removeBefore(kept)
+}
+
 func scrub(snapshots *sealedSnapshots, logDir string, index uint64) (clean bool, err error) {
 	newest, err := confirmDamage(snapshots.dir, snapshots.newestReadable)
 	if err != nil || newest < index {

@@ -10,7 +10,7 @@ import (
 )
 
 // pacedSink writes a snapshot piece by piece, and frees the oldest one in the same way. Raft does each in one step, for
-// which the syncs of the log would wait.
+// which the syncs of the log would wait. It fails before it takes the space that the log needs.
 type pacedSink struct {
 	raft.SnapshotSink
 	store *sealedSnapshots
@@ -24,7 +24,7 @@ func (s *sealedSnapshots) paceSink(sink raft.SnapshotSink, dir string) (raft.Sna
 	if err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}
-	return pacedSink{sink, s, file, s.pace.Writer(sink, file)}, nil
+	return pacedSink{sink, s, file, s.room.limit(s.pace.Writer(sink, file), file, 0)}, nil
 }
 
 // Write implements io.Writer.
@@ -40,8 +40,13 @@ func (s pacedSink) Close() error {
 
 // Cancel implements raft.SnapshotSink.
 func (s pacedSink) Cancel() error {
-	defer s.store.hold(s.dir())()
-	return s.end(s.SnapshotSink.Cancel)
+	release := s.store.hold(s.dir())
+	err := s.end(s.SnapshotSink.Cancel)
+	release()
+	if s.store.room.isNearlyFull() { // the log may be waiting for this space
+		s.store.pace.Flush()
+	}
+	return err
 }
 
 // end also cleans up after a failure, as on a full disk. Raft would leave the directory behind, and its file open.

@@ -31,8 +31,9 @@ type sealedSnapshots struct {
 	inner  *raft.FileSnapshotStore
 	dir    string // …/snapshots
 	logger hclog.Logger
-	own    *ownFiles // nil until the stores are open, like pace
+	own    *ownFiles // nil until the stores are open, like pace and room
 	pace   *bulk.Pace
+	room   *Room
 }
 
 // openSnapshots opens base/snapshots and removes snapshots that a crash has left unfinished.

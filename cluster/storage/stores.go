@@ -50,6 +50,7 @@ type Config struct {
 	Retain     int           // snapshots kept; default 3, at least 1
 	Logger     hclog.Logger  // default: none
 	Keys       *dirkeys.Keys // encrypt the log and the snapshots; nil for a plain directory
+	StorageLow uint64        // bytes of free space below which the node counts as full, see Room
 	Recovering bool          // open the directory even if the node has lost its vote, see EndRecovery
 
 	segmentSize int // bytes of a WAL segment; default 16 MiB. Tests use small ones
@@ -102,17 +103,19 @@ type Stores struct {
 	Watch *Watchdog // over all of them; nil for stores in memory
 
 	Pace *bulk.Pace // for large files on the same disk; may be nil
+	Room *Room      // for large files on the same disk; may be nil
 
 	SegmentBytes int64 // disk space of each file of Log, however little it holds
 
 	// CheckSpace returns an error unless the disk has space for Log to continue in a new file. It may be nil.
 	CheckSpace func() error
 
-	recent *recentLog                       // nil for stores in memory
-	fault  *firstFault                      // nil for stores in memory
-	own    *ownFiles                        // nil for stores in memory
-	scrub  func(index uint64) (bool, error) // nil for stores in memory
-	close  []func() error                   // steps of Close, run from the last to the first
+	snapshots *sealedSnapshots                 // nil for stores in memory
+	recent    *recentLog                       // nil for stores in memory
+	fault     *firstFault                      // nil for stores in memory
+	own       *ownFiles                        // nil for stores in memory
+	scrub     func(index uint64) (bool, error) // nil for stores in memory
+	close     []func() error                   // steps of Close, run from the last to the first
 }
 
 // OnFault calls report once, with the first fault after which the node must not continue: damaged
@@ -256,7 +259,11 @@ func (s *Stores) open(cfg Config) error {
 	}
 
 	own.snapshots, snapshots.own, log.own, log.files, s.own = snapshots, own, own, files, own
-	snapshots.pace = s.Pace
+	s.snapshots, snapshots.pace = snapshots, s.Pace
+	if !cfg.Recovering { // no log is written meanwhile
+		s.Room = &Room{dir: cfg.raftPath(), segment: uint64(cfg.segmentSize), mark: cfg.StorageLow, pace: s.Pace}
+		snapshots.room = s.Room
+	}
 	own.lostVote = &lostVote{path: cfg.raftPath(lostVoteFile), lastVote: cfg.raftPath(lastVoteFile), own: own, stable: stable}
 	stable.lostVote = own.lostVote
 	go watch.run()

@@ -159,11 +159,13 @@ groups:
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvDiskLow.md
 
       - alert: FencekvSnapshotsFailing
-        expr: increase(fencekv_snapshot_failures_total[15m]) > 0
+        expr: |
+          increase(fencekv_snapshot_failures_total[15m]) > 0
+          or max without (kind) (fencekv_troubles{kind="snapshot"}) > 0
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} failed to write a snapshot."
+          summary: "{{ $labels.instance }} can't write or receive a snapshot."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvSnapshotsFailing.md
 
       - alert: FencekvBackupOld

@@ -61,7 +61,7 @@ var (
 	}
 	Snapshot = Kind{
 		"snapshot", "no snapshot taken: the log grows until there is one",
-		"Check the space and permissions of the data directory.", hclog.Error, 0,
+		"Enlarge the volume or remove other files from it, and check the permissions of the data directory. Delete nothing there.", hclog.Error, 5 * time.Minute,
 	}
 	Backup = Kind{
 		"backup", "a backup is due, but is put off",

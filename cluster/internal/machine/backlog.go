@@ -110,6 +110,12 @@ func (b *backlog) noteSnapshot(info snapshot.Info, written int64) {
 	b.size.Store(info.Bytes)
 }
 
+// bytes returns how much was written since the newest snapshot.
+func (b *backlog) bytes() int64 { return b.Written.Load() - b.before.Load() }
+
+// nextSize guesses the size of the next snapshot, as if all entries since the last one had made the store larger.
+func (b *backlog) nextSize() uint64 { return uint64(b.size.Load() + b.bytes()) }
+
 // maxBytes returns how many bytes of entries are worth keeping. With more, it is faster to read the
 // snapshot. They must also fit into memory: Raft limits only the number of entries that it loads at once,
 // for a slow follower or at a start.
@@ -119,10 +125,13 @@ func (b *backlog) maxBytes() int64 {
 
 // trailing returns how many entries up to head may stay in the log behind a snapshot for slow
 // followers. Raft itself only limits their number, and 10,000 large ones are gigabytes.
-func (b *backlog) trailing(head uint64) uint64 {
+func (b *backlog) trailing(head uint64) uint64 { return b.newestWithin(head, b.maxBytes()) }
+
+// newestWithin returns how many entries up to head have no more than so many bytes.
+func (b *backlog) newestWithin(head uint64, bytes int64) uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	least := b.Written.Load() - b.maxBytes()
+	least := b.Written.Load() - bytes
 	first := slices.IndexFunc(b.marks, func(m mark) bool { return m.written >= least })
 	if first < 0 || b.marks[first].index > head {
 		return 0
@@ -156,5 +165,5 @@ func (b *backlog) due(head *fsm.Head, least uint64, stretch float64) bool {
 	entries := float64(max(least, uint64(head.Held)/heldPerEntry))
 	bytes := max(b.maxBytes(), memory.Share(head.Held*backlogPerHeld, 16)) + head.Locks*backlogPerLock
 	return float64(head.Index) >= float64(b.index.Load())+entries*stretch ||
-		float64(b.Written.Load()-b.before.Load()) >= float64(bytes)*stretch
+		float64(b.bytes()) >= float64(bytes)*stretch
 }

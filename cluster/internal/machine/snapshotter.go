@@ -3,6 +3,7 @@ package machine
 import (
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"math/rand/v2"
 	"sync/atomic"
@@ -14,9 +15,20 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/internal/trouble"
+	"github.com/fencekv/fencekv/snapshot"
 )
 
 const snapshotMaxAge = time.Hour // after which there is a new snapshot if anything changed
+
+// Bounds of the time after a failed snapshot. It doubles with each one, and stays below the time after which a
+// trouble ends by itself.
+const (
+	minFailurePause = time.Second
+	maxFailurePause = time.Minute
+)
+
+// tightSegments is how many segments of log are worth an early snapshot if space is tight.
+const tightSegments = 2
 
 // Snapshotter takes a snapshot whenever one is due, after which Raft removes the log behind it.
 type Snapshotter struct {
@@ -39,8 +51,10 @@ type Snapshotter struct {
 	scrubbing scrubbing
 
 	// Owned by the goroutine of Run.
-	repairedAt  time.Duration // by Elapsed
-	repairPause time.Duration // after that
+	repairedAt   time.Duration // by Elapsed
+	repairPause  time.Duration // after that
+	failedAt     time.Duration // by Elapsed
+	failurePause time.Duration // after that; 0 unless the last snapshot has failed
 }
 
 // Run takes snapshots until the node stops. With few writes the size of the log never asks for
@@ -63,20 +77,62 @@ func (c *Snapshotter) Run() {
 		}
 		c.Scrub()
 		c.repair()
+		c.makeRoom()
 		behind, head := &c.Store.Backlog, c.Store.Head.Load()
 		old := head.Index > behind.index.Load() && c.Elapsed()-newest >= snapshotMaxAge
-		if !old && !behind.due(head, c.LeastEntries, stretch) {
+		// Later, the log may have taken the space of the snapshot that would free it.
+		early := behind.bytes() >= tightSegments*c.Stores.SegmentBytes && c.isTight()
+		if !old && !early && !behind.due(head, c.LeastEntries, stretch) {
+			c.noteResult(nil) // another snapshot has taken the place of one that failed
+			continue
+		}
+		if c.Elapsed()-c.failedAt < c.failurePause {
 			continue
 		}
 		switch err := c.TakeSnapshot(); {
 		case err == nil, errors.Is(err, raftfix.ErrNothingNewToSnapshot):
 			newest, stretch = c.Elapsed(), 1+rand.Float64()/2
-			c.Troubles.End(trouble.Snapshot, "")
+			c.noteResult(nil)
 		case !errors.Is(err, raftfix.ErrRaftShutdown):
-			c.Failures.Add(1)
-			c.Troubles.Check(c.Log, trouble.Snapshot, "", err)
+			c.noteResult(err)
 		}
 	}
+}
+
+// noteResult begins, prolongs or ends the trouble of failed snapshots.
+func (c *Snapshotter) noteResult(err error) {
+	c.Troubles.Check(c.Log, trouble.Snapshot, "", err)
+	if err == nil {
+		c.failurePause = 0
+		return
+	}
+	c.Failures.Add(1)
+	c.failedAt, c.failurePause = c.Elapsed(), min(max(2*c.failurePause, minFailurePause), maxFailurePause)
+}
+
+func (c *Snapshotter) isTight() bool { return c.Stores.Room.IsTight(c.Store.Backlog.nextSize()) }
+
+// tightTrailing returns how many entries stay behind a snapshot if space is tight.
+func (c *Snapshotter) tightTrailing() uint64 {
+	return max(1, min(c.TrailingEntries, c.Store.Backlog.newestWithin(c.Store.Head.Load().Index, c.Stores.SegmentBytes)))
+}
+
+// makeRoom doesn't wait until a snapshot is due, because a node that counts as full gets few entries.
+func (c *Snapshotter) makeRoom() { c.Raft.MakeRoom(c.Store.Backlog.nextSize(), c.tightTrailing()) }
+
+// takeIfItFits takes a snapshot. If space is tight, it first finds out its size. A try that must fail would make the node
+// count as full for a while.
+func (c *Snapshotter) takeIfItFits(keep raftfix.Retention) error {
+	if c.isTight() {
+		info, err := snapshot.Write(io.Discard, c.Store.State())
+		if err == nil {
+			err = c.Stores.Room.CheckSnapshot(uint64(info.Bytes))
+		}
+		if err != nil {
+			return fmt.Errorf("write snapshot: %w", err)
+		}
+	}
+	return c.Raft.TakeSnapshot(keep)
 }
 
 // TakeSnapshot writes a snapshot and removes the log behind it, except for the entries that slow
@@ -93,7 +149,7 @@ func (c *Snapshotter) TakeSnapshot() error {
 	if free, err := c.FreeSpace(); err == nil && free < needed {
 		keep.Oldest, keep.Limit = math.MaxUint64, fmt.Sprintf("this leader has less than %d MiB free", needed>>20)
 	}
-	return c.Raft.TakeSnapshot(keep)
+	return c.takeIfItFits(keep)
 }
 
 // Bounds of the time between two snapshots that are only taken because files are missing. It doubles with each one.
@@ -112,7 +168,7 @@ func (c *Snapshotter) repair() {
 	if since > 2*maxRepairPause { // a new loss
 		c.repairPause = 0
 	}
-	err := c.Raft.TakeSnapshot(raftfix.Retention{Oldest: math.MaxUint64, Limit: "files of the data directory were gone"})
+	err := c.takeIfItFits(raftfix.Retention{Oldest: math.MaxUint64, Limit: "files of the data directory were gone"})
 	if err != nil && !errors.Is(err, raftfix.ErrRaftShutdown) {
 		c.Log.Error("no snapshot has replaced the missing files", "error", err)
 	}
@@ -151,7 +207,7 @@ func (c *Snapshotter) Scrub() {
 		if erased == s.tried {
 			s.pause = min(2*s.pause, snapshotMaxAge)
 		}
-		err = c.Raft.TakeSnapshot(raftfix.Retention{Oldest: math.MaxUint64, Limit: "the log had values that were erased"})
+		err = c.takeIfItFits(raftfix.Retention{Oldest: math.MaxUint64, Limit: "the log had values that were erased"})
 		if err == nil {
 			clean, err = c.Stores.Scrub(erased)
 		}

@@ -45,6 +45,7 @@ type Raft struct {
 	// The node does not take a snapshot and install one at the same time. Raft records its own snapshot as
 	// the newest outside its main loop, even if it has installed a later one meanwhile.
 	busyWithSnapshot atomic.Bool
+	sole             soleSnapshot // guarded by busyWithSnapshot
 
 	transferring atomic.Bool // see Transferring
 

@@ -71,6 +71,11 @@ func (t *guardedTransport) deliverOne(call raft.RPC) {
 			go skipSnapshot(call, q.Term, errors.New("this node is busy with another snapshot"))
 			return
 		}
+		if err := t.node.checkRoomFor(q); err != nil {
+			t.node.busyWithSnapshot.Store(false)
+			go skipSnapshot(call, q.Term, err)
+			return
+		}
 		call.RespChan = t.watchInstall(q, call.RespChan)
 	}
 	select {

@@ -59,6 +59,7 @@ func faults() map[string]fault {
 		"disk fills":          {"DiskFilling warning", 1, "storage_free", func(s *series) { s.step = -s.start / 120 }},
 		"disk full":           {"DiskLow critical", 1, "storage_low", set(1)},
 		"snapshots fail":      {"SnapshotsFailing warning", 1, "snapshot_failures", rise(1)},
+		"no snapshot fits":    {"SnapshotsFailing warning", 1, `troubles.*"snapshot"`, set(1)},
 		"backups stop":        {"BackupOld warning", 1, "backup_last", rise(0)},
 		"backups are off":     {"NoBackups warning", 3, "fencekv_backup", remove},
 		"one makes backups":   {"", 2, "fencekv_backup", remove},
