@@ -88,12 +88,12 @@ func (g *diskGuard) describe(s space) string {
 }
 
 // checkGrowth refuses op if it lets the store grow and there is no space for that.
-func (g *diskGuard) checkGrowth(op fsm.Op) error {
+func (g *diskGuard) checkGrowth(op fsm.Op, state func() *fsm.State) error {
 	why := g.full.Load()
 	if why == nil && g.refusal.Load() != nil { // a new leader has not asked the others yet
 		why = new(NameOf(g.members.Self) + " has no space for its log")
 	}
-	if why == nil || !fsm.Grows(op) {
+	if why == nil || !fsm.Grows(op) || locksKeys(op, state) {
 		return nil
 	}
 	text := *why
@@ -101,6 +101,23 @@ func (g *diskGuard) checkGrowth(op fsm.Op) error {
 		text += fmt.Sprintf("; the mark is %d MiB", g.mark>>20)
 	}
 	return &Error{Reason: StorageLow, RetryAfter: 5 * time.Second, Err: errors.New(text)}
+}
+
+// locksKeys reports whether op only asks for the lock of keys that exist. Nobody could delete fenced keys without it.
+func locksKeys(op fsm.Op, state func() *fsm.State) bool {
+	acquire, ok := op.(*fsm.Acquire)
+	if !ok || acquire.Put != nil || acquire.Slots > 0 {
+		return false
+	}
+	for e := range state().Entries(acquire.Resource, "") {
+		if !fsm.Covers(acquire.Resource, e.Key) { // the resource is a key, and this is another one
+			return false
+		}
+		if !e.Now.Deleted {
+			return true
+		}
+	}
+	return false
 }
 
 // noteRefusal notes that an append has failed.

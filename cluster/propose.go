@@ -86,7 +86,7 @@ func (p *proposer) checkCommit(c *fsm.Command) error {
 	if err := p.disk.checkDurable(c.Op); err != nil {
 		return err
 	}
-	return p.disk.checkGrowth(c.Op)
+	return p.disk.checkGrowth(c.Op, p.store.State)
 }
 
 // propose is start for a caller that waits.

@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -29,7 +30,7 @@ func TestStorageLow(t *testing.T) {
 		id := 0
 		propose := func(name string, op fsm.Op) error {
 			id++
-			_, err := net.node(name).Propose(context.Background(), time.Minute, fsm.NewCommand(fsm.Request{ID: string(rune('a' + id))}, op))
+			_, err := net.node(name).Propose(context.Background(), time.Minute, fsm.NewCommand(fsm.Request{ID: fmt.Sprint("r", id)}, op))
 			return err
 		}
 		refused := func(name string, op fsm.Op) {
@@ -48,6 +49,8 @@ func TestStorageLow(t *testing.T) {
 		put := &fsm.Put{Key: "k", Value: []byte("v")}
 		accepted(leader, &fsm.Acquire{Resource: "job", Holder: "w", LeaseID: "l", TTLMs: 600_000})
 		accepted(leader, put)
+		accepted(leader, &fsm.Put{Key: "app/old/a"})
+		accepted(leader, &fsm.Put{Key: "app/b"})
 
 		net.setFree(leader, simStorageLow-1)
 		second := w.awaitLeader(leader)
@@ -73,12 +76,20 @@ func TestStorageLow(t *testing.T) {
 			refused(name, &fsm.Txn{Resource: "k", Ops: []fsm.Op{&fsm.Delete{Key: "k"}, &fsm.Put{Key: "j"}}})
 		}
 		refused(second, &fsm.Acquire{Resource: "other", Holder: "w", LeaseID: "l2", TTLMs: 600_000})
+		// A delete may need the lock of its keys.
+		lock := func(resource string) fsm.Op {
+			return &fsm.Acquire{Resource: resource, Holder: "w", LeaseID: resource, TTLMs: 600_000}
+		}
+		refused(second, lock("app/o"))
+		accepted(second, lock("app/b"))
+		accepted(third, lock("app/old/"))
 		err := propose(second, put)
 		if !strings.Contains(err.Error(), leader+" has 127 MiB free, ") && !strings.Contains(err.Error(), ", "+leader+" has 127 MiB free") {
 			t.Errorf("it says %v", err)
 		}
 		accepted(second, &fsm.Renew{Resource: "job", LeaseID: "l"})
 		accepted(second, &fsm.Delete{Key: "k"})
+		refused(second, lock("k"))
 		accepted(third, &fsm.Release{Resource: "job", LeaseID: "l"})
 		if !net.node(second).IsLeader() {
 			t.Errorf("%s handed over to nobody with room", second)
