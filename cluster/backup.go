@@ -13,9 +13,9 @@ import (
 	"filippo.io/age"
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/state/backupdir"
-	"github.com/fencekv/fencekv/internal/sys/bulk"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/internal/trouble"
 )
@@ -82,7 +82,7 @@ type backups struct {
 	wall       func() time.Time
 	log        hclog.Logger
 	troubles   *trouble.Set
-	pace       *bulk.Pace // the directory may be on the disk of the log
+	room       *storage.Room // the directory may be on the disk of the log
 	status     atomic.Pointer[BackupStatus]
 
 	// Owned by the goroutine of run.
@@ -188,7 +188,7 @@ func (b *backups) save(state *fsm.State, current time.Time) error {
 	if len(b.protection.Recipients) > 0 {
 		f.Path += backupdir.AgeExtension
 	}
-	if err := saveBackup(&f, state, b.protection, b.pace); err != nil {
+	if err := saveBackup(&f, state, b.protection, b.room); err != nil {
 		return err
 	}
 	keep := b.plan.Keep

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/state/backupdir"
 	"github.com/fencekv/fencekv/internal/state/backupfile"
-	"github.com/fencekv/fencekv/internal/sys/bulk"
 	"github.com/fencekv/fencekv/internal/sys/durable"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/snapshot"
@@ -82,7 +82,7 @@ func (b *backups) removeOld(keep int) error {
 		files = slices.Concat(files[i:i+1], files[:i], files[i+1:])
 	}
 	for _, f := range files[:max(0, len(files)+1-keep)] {
-		// The pace would shrink the file, and can't see that a container has mounted it.
+		// Room.Remove would shrink the file, and can't see that a container has mounted it.
 		err = errors.Join(err, os.Remove(f.Path))
 	}
 	return err
@@ -91,13 +91,13 @@ func (b *backups) removeOld(keep int) error {
 // saveBackup writes the state to f.Path, and fills in f by reading it again before the file gets its name. So
 // a backup that cannot be read is noticed now, and not when it is needed. The node may have none of the
 // recipients' keys, so it adds one that it forgets afterwards.
-func saveBackup(f *backupdir.File, state *fsm.State, protection BackupProtection, pace *bulk.Pace) error {
+func saveBackup(f *backupdir.File, state *fsm.State, protection BackupProtection, room *storage.Room) error {
 	throwaway, err := keyfile.Generate()
 	if err != nil {
 		return err
 	}
 	return durable.WriteFile(f.Path, 0o600, func(file *os.File) error {
-		wrote, err := protection.Write(pace.Writer(file, file), state, throwaway.Recipient())
+		wrote, err := protection.Write(room.Writer(file), state, throwaway.Recipient())
 		if err == nil {
 			_, err = file.Seek(0, io.SeekStart)
 		}

@@ -118,7 +118,7 @@ func newNode(cfg Config) *Node {
 	}
 	n.restorer = &restorer{
 		dir: cfg.Dir, life: life, members: members, peers: peers, store: store, proposer: n.proposer, reader: n.reader,
-		heartbeat: heartbeat, wall: cfg.Wall, log: log, keys: cfg.Keys, pace: cfg.Stores.Pace,
+		heartbeat: heartbeat, wall: cfg.Wall, log: log, keys: cfg.Keys, room: cfg.Stores.Room,
 	}
 	n.changes = &memberChanges{
 		underWay: make(chan struct{}, 1),
@@ -178,7 +178,7 @@ func newNode(cfg Config) *Node {
 	n.voterURLs = &discovery.VoterURLs{Life: life, Members: members, Store: store, Greet: n.greet}
 	if cfg.Backups.Dir != "" {
 		n.backups = newBackups(cfg, self.Name, n.Stale, log, n.troubles)
-		n.backups.pace = cfg.Stores.Pace
+		n.backups.room = cfg.Stores.Room
 		n.metrics.Gauge("fencekv_backup_interval_seconds", "Time between two backups (--backup-interval).", cfg.Backups.Interval.Seconds)
 	}
 	return n

@@ -14,10 +14,10 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/lifetime"
 	"github.com/fencekv/fencekv/cluster/internal/machine"
 	"github.com/fencekv/fencekv/cluster/internal/roster"
+	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/state/backupfile"
 	"github.com/fencekv/fencekv/internal/state/epoch"
-	"github.com/fencekv/fencekv/internal/sys/bulk"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/internal/sys/memory"
 	"github.com/fencekv/fencekv/snapshot"
@@ -48,7 +48,7 @@ const MaxMinEpoch = epoch.Max
 type restorer struct {
 	dir       string        // for uploads
 	keys      *keyfile.Keys // nil unless dir is encrypted
-	pace      *bulk.Pace
+	room      *storage.Room
 	life      *lifetime.Lifetime
 	members   *roster.Membership
 	peers     *roster.Peers
@@ -142,9 +142,9 @@ func (r *restorer) receive(ctx context.Context, from io.Reader, o RestoreOrder) 
 		r.uploading.Store(false)
 		return nil, fmt.Errorf("make file for image: %w", err)
 	}
-	image := &upload{file: file, pace: r.pace, discard: func() {
+	image := &upload{file: file, room: r.room, discard: func() {
 		_ = file.Close()
-		_ = r.pace.Remove(file.Name())
+		_ = r.room.Remove(file.Name())
 		r.uploading.Store(false)
 	}}
 	err = image.fill(from, r.store.State(), r.keys)
@@ -244,12 +244,15 @@ func (r *restorer) proposeUntilDecided(ctx context.Context, c *fsm.Command) (fsm
 	}
 }
 
-// imageError returns an *Error if the image itself is wrong. Other errors, such as those of the
+// imageError returns an *Error if the image itself is wrong, or doesn't fit. Other errors, such as those of the
 // disk, stay as they are.
 func imageError(err error) error {
 	var damaged *snapshot.CorruptError
 	var locked *backupfile.KeyError
+	var noRoom *storage.NoRoomError
 	switch {
+	case errors.As(err, &noRoom):
+		return &Error{Reason: StorageLow, Err: fmt.Errorf("this node can't keep the upload: %w", noRoom)}
 	case errors.Is(err, snapshot.ErrNewer):
 		return &Error{Reason: NewerImage, Err: err}
 	case errors.Is(err, snapshot.ErrTooLarge):

@@ -8,10 +8,10 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/state/backupfile"
 	"github.com/fencekv/fencekv/internal/state/format1"
-	"github.com/fencekv/fencekv/internal/sys/bulk"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/snapshot"
 )
@@ -22,7 +22,7 @@ const imagePattern = "incoming-*.fksnap"
 // upload is a verified image in a file.
 type upload struct {
 	file    *os.File
-	pace    *bulk.Pace
+	room    *storage.Room
 	key     *age.X25519Identity // of file, and only in memory; nil in a plain directory
 	sum     [sha256.Size]byte
 	info    snapshot.Info
@@ -65,7 +65,7 @@ func (u *upload) fill(from io.Reader, into *fsm.State, keys *keyfile.Keys) error
 
 // save writes the file, and returns the size of the image.
 func (u *upload) save(image io.Reader, encrypt bool) (n int64, err error) {
-	file := u.pace.Writer(u.file, u.file)
+	file := u.room.Writer(u.file)
 	if !encrypt {
 		return io.Copy(file, image)
 	}

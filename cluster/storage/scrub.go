@@ -36,7 +36,7 @@ func (s *Stores) RemoveOldSnapshots() (kept uint64, err error) {
 	if kept, err = confirmDamage(s.snapshots.dir, s.snapshots.newestReadable); err != nil {
 		return 0, err
 	}
-	defer s.Pace.Flush()
+	defer s.pace.Flush()
 	return kept, s.snapshots.removeBefore(kept)
 }
 

@@ -102,14 +102,14 @@ type Stores struct {
 
 	Watch *Watchdog // over all of them; nil for stores in memory
 
-	Pace *bulk.Pace // for large files on the same disk; may be nil
-	Room *Room      // for large files on the same disk; may be nil
+	Room *Room // for large files on the same disk; may be nil
 
 	SegmentBytes int64 // disk space of each file of Log, however little it holds
 
 	// CheckSpace returns an error unless the disk has space for Log to continue in a new file. It may be nil.
 	CheckSpace func() error
 
+	pace      *bulk.Pace                       // may be nil
 	snapshots *sealedSnapshots                 // nil for stores in memory
 	recent    *recentLog                       // nil for stores in memory
 	fault     *firstFault                      // nil for stores in memory
@@ -159,7 +159,7 @@ func (s *Stores) Close() error {
 		errs = append(errs, step())
 	}
 	s.close = nil
-	s.Pace.Flush()
+	s.pace.Flush()
 	return errors.Join(errs...)
 }
 
@@ -186,7 +186,7 @@ func Open(cfg Config) (*Stores, error) {
 		}
 	}
 	return confirmDamage(cfg.raftPath(), func() (*Stores, error) {
-		s := &Stores{Pace: bulk.NewPace(cfg.raftPath("wal")), SegmentBytes: int64(cfg.segmentSize)}
+		s := &Stores{pace: bulk.NewPace(cfg.raftPath("wal")), SegmentBytes: int64(cfg.segmentSize)}
 		if err := s.open(cfg); err != nil {
 			return nil, errors.Join(err, s.Close())
 		}
@@ -221,7 +221,7 @@ func (s *Stores) open(cfg Config) error {
 	}
 	s.close = append(s.close, own.close)
 	stable.file = own.stable
-	files := &walFiles{VFS: fs.New(), steps: &watch.logSteps, own: own, pace: s.Pace}
+	files := &walFiles{VFS: fs.New(), steps: &watch.logSteps, own: own, pace: s.pace}
 	wal, err := openWAL(cfg.raftPath("wal"), stable, cfg, files)
 	if err != nil {
 		return fmt.Errorf("open log store: %w", err)
@@ -259,9 +259,9 @@ func (s *Stores) open(cfg Config) error {
 	}
 
 	own.snapshots, snapshots.own, log.own, log.files, s.own = snapshots, own, own, files, own
-	s.snapshots, snapshots.pace = snapshots, s.Pace
+	s.snapshots, snapshots.pace = snapshots, s.pace
 	if !cfg.Recovering { // no log is written meanwhile
-		s.Room = &Room{dir: cfg.raftPath(), segment: uint64(cfg.segmentSize), mark: cfg.StorageLow, pace: s.Pace}
+		s.Room = &Room{dir: cfg.raftPath(), segment: uint64(cfg.segmentSize), mark: cfg.StorageLow, pace: s.pace}
 		snapshots.room = s.Room
 	}
 	own.lostVote = &lostVote{path: cfg.raftPath(lostVoteFile), lastVote: cfg.raftPath(lastVoteFile), own: own, stable: stable}
