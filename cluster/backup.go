@@ -99,7 +99,7 @@ const outdatedAge = 5 * time.Second
 
 // The reasons why a backup would mislead.
 var (
-	errStoreUnused   = errors.New("the store is still empty")
+	errStoreUnused   = errors.New("the store is still empty; if this cluster replaces a lost one, restore its backup")
 	errStoreOutdated = errors.New("this node is not up to date")
 )
 
@@ -138,7 +138,9 @@ func (b *backups) step(ctx context.Context, state *fsm.State, age time.Duration)
 		_ = backupdir.RemoveUnfinished(b.plan.Dir, b.node) // the next backup reports a directory that it can't change
 		b.newest, b.started = b.findNewest(state.ClusterID()), true
 	}
-	b.troubles.Check(b.log, trouble.Unrestored, "", b.checkRestored(state))
+	if age != UnknownAge { // after a restart, the entry of a restore may not be applied yet
+		b.troubles.Check(b.log, trouble.Unrestored, "", b.checkRestored(state))
+	}
 	due := now.Sub(b.newest.At).Abs() >= b.plan.Interval || b.restoredSinceNewest(state) // Abs, because the clock may have been set back
 	if due {
 		misleading := b.checkWorthSaving(state, now, age)

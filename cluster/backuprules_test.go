@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -157,4 +158,19 @@ func TestBackupsOfOutdatedNode(t *testing.T) {
 	s.at(300, "old@0", "old@10", "backup")
 	s.age = 0
 	s.at(301, "old@10", "old@301")
+}
+
+// If this fails, doctor advises a restore to a node that has only been restarted.
+func TestNoRestoreIsAdvisedAfterRestart(t *testing.T) {
+	s := newBackupStory(t)
+	s.put("a")
+	s.at(0, "old@0")
+	s.bootstrap("new") // and the entry of the restore is not applied again yet
+	s.age = UnknownAge
+	s.at(1, "old@0", "backup")
+	for _, c := range s.troubles.Current() {
+		if said := c.Message + c.Detail + c.Advice; strings.Contains(said, "restore") {
+			t.Errorf("the node says %q", said)
+		}
+	}
 }

@@ -136,7 +136,9 @@ func newNode(cfg Config) *Node {
 		},
 	}
 	n.metrics.Flag("fencekv_can_commit", "1 if this node leads, unless it has been failing to commit for two seconds.", n.commits.CanCommit)
-	n.comparer = &duties.Comparer{Members: members, Peers: peers, Store: store, TryCommit: n.proposer.tryCommit, Heartbeat: heartbeat, Log: log}
+	n.comparer = &duties.Comparer{
+		Members: members, Peers: peers, Store: store, TryCommit: n.proposer.tryCommit, Heartbeat: heartbeat, Log: log, Troubles: n.troubles,
+	}
 	expirer := &duties.Expirer{
 		Members: members, Peers: peers, Store: store, TryCommit: n.proposer.tryCommit,
 		Wall: cfg.Wall, StampTime: n.stampTime, Log: log, Troubles: n.troubles,

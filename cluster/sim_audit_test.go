@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/cluster"
+	"github.com/fencekv/fencekv/internal/trouble"
 )
 
 // If this fails, a replica whose state differs from the others continues to answer. An audit must
@@ -59,4 +60,22 @@ func oddReplica(t *testing.T, w *simWorld, net *simNet, leads bool) bool {
 		t.Errorf("the others do not go on: %v", err)
 	}
 	return true
+}
+
+// If this fails, two voters give different answers, and only a line in the leader's log says so.
+func TestDifferenceWithoutMajorityIsReported(t *testing.T) {
+	runStoryOf(t, []string{"n1", "n2"}, func(w *simWorld, net *simNet) bool {
+		leader, _ := w.settledLeader()
+		net.node(leader).Tamper()
+		for i := range 140 { // one audit records the difference, the next one finds it
+			if _, err := w.put(leader, fmt.Sprint("w", i)); err != nil {
+				return false
+			}
+			time.Sleep(time.Second)
+		}
+		if !net.hasTrouble(leader, trouble.Differ) {
+			t.Errorf("the troubles are %v", net.node(leader).Troubles().Current())
+		}
+		return true
+	})
 }

@@ -65,7 +65,7 @@ var (
 	}
 	Backup = Kind{
 		"backup", "a backup is due, but is put off",
-		"If this cluster replaces a lost one, restore its backup. Backups begin once the store has data and the node is up to date.", hclog.Info, 0,
+		"Backups begin once the store has data and the node is up to date. After a restart, that takes a few seconds.", hclog.Info, 0,
 	}
 	Unrestored = Kind{
 		"unrestored", "this node has backups of another cluster, and none was restored",
@@ -85,6 +85,10 @@ var (
 		"Don't restart any node yet, because its memory may be the last copy. Run `fencekv backup FILE`, with --stale if there is no leader. " +
 			"If the directory was only moved, move it back. The node repairs lost files of its log or snapshots by itself, unless the directory wal is gone. " +
 			"If this condition stays, replace the node. If most voters have lost files, restore the backup into a new cluster.", hclog.Error, 0,
+	}
+	Differ = Kind{
+		"differ", "the voters have applied the log differently, and no majority agrees",
+		"Start all voters, so that a majority can stop the odd one. If this stays, back up each node with `fencekv backup --stale FILE`, and restore the right one into a new cluster.", hclog.Error, 0,
 	}
 	Memory = Kind{
 		"memory", "--max-size does not fit this node's memory, so the node can be killed before the store is full",
@@ -138,7 +142,7 @@ var (
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	return []Kind{Connections, Handshakes, Processor, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, DNS, Snapshot, Backup, Unrestored, FreeSpace, DiskFull, FilesLost, Memory, CatchUp, Expiry, Clock, Certificate, AuditLog, AuditGap, Profiles, Logins, Issuer, SignOn, NameClaim}
+	return []Kind{Connections, Handshakes, Processor, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, DNS, Snapshot, Backup, Unrestored, FreeSpace, DiskFull, FilesLost, Differ, Memory, CatchUp, Expiry, Clock, Certificate, AuditLog, AuditGap, Profiles, Logins, Issuer, SignOn, NameClaim}
 }
 
 // IsSplit reports whether the named kind means that there are two clusters in the place of one.

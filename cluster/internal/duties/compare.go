@@ -13,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/fsm/codec"
+	"github.com/fencekv/fencekv/internal/trouble"
 )
 
 const (
@@ -33,6 +34,7 @@ type Comparer struct {
 	TryCommit func(c *fsm.Command) bool
 	Heartbeat time.Duration
 	Log       hclog.Logger
+	Troubles  *trouble.Set
 }
 
 // AuditDue reports whether the next audit is due. The last one was so long ago.
@@ -71,11 +73,12 @@ func (a *Comparer) majoritySum(ctx context.Context, last fsm.AuditedSum) (sum [3
 			continue
 		}
 		if count[noted.Sum]++; count[noted.Sum] > len(voters)/2 {
+			a.Troubles.End(trouble.Differ, "")
 			return noted.Sum, true
 		}
 	}
 	if len(count) > 1 {
-		a.Log.Error("replicas differ, and no majority agrees", "audit", last.Index, "after", last.From)
+		a.Troubles.Report(a.Log, trouble.Differ, "", "audit", last.Index, "after", last.From)
 	}
 	return sum, false
 }

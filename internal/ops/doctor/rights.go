@@ -47,7 +47,7 @@ var troubleSteps = map[string][]step{
 	trouble.Stray.Name:        {backUp, addMember},
 	trouble.OtherCluster.Name: {backUp, removeMember, addMember},
 	trouble.FilesLost.Name:    {backUp, removeMember, addMember},
-	trouble.Backup.Name:       {restore},
+	trouble.Differ.Name:       {backUp},
 	trouble.Unrestored.Name:   {restore},
 	trouble.Logins.Name:       {showAccess},
 	trouble.Issuer.Name:       {showAccess},
