@@ -19,6 +19,8 @@ import (
 const (
 	shop     = wire.RouteTerraform + "shop"
 	shopKeys = "terraform/shop/.state/"
+
+	shopByAnyID = shop + "?require-id=false"
 )
 
 func lockDocument(id string) string {
@@ -109,7 +111,8 @@ func TestTerraformVersions(t *testing.T) {
 	s.do("UNLOCK", shop, lockDocument("a"))
 	s.do("POST", shop+"?rollback=3", "", "Idempotency-Key: once").is(200, wire.Applied)
 	s.do("POST", shop+"?rollback=3", "", "Idempotency-Key: once").is(200, wire.Replayed)
-	equal(t, "after the rollback", states[2], s.do("GET", shop, "").has(wire.HeaderVersion, "13").body)
+	raised := strings.Replace(states[2], `"serial":2`, `"serial":12`, 1)
+	equal(t, "after the rollback", raised, s.do("GET", shop, "").has(wire.HeaderVersion, "13").body)
 
 	s.do("DELETE", shop, "").is(200, wire.Applied)
 	s.do("DELETE", shop, "").is(200, wire.Replayed)
@@ -160,7 +163,7 @@ func TestTerraformDamage(t *testing.T) {
 		s.do("POST", shop+"?ID=a", "{}")
 		s.node.do(t, &fsm.Put{Key: s.keysUnder(shopKeys + prefix)[0], Value: []byte("{}"), Token: token})
 		s.do("GET", shop, "").fails(wire.CodeInternal)
-		s.do("UNLOCK", shop, "")
+		s.do("UNLOCK", shopByAnyID, "")
 		s.do("DELETE", shop, "").is(200, wire.Applied)
 	}
 }
@@ -204,8 +207,8 @@ func TestTerraformAccess(t *testing.T) {
 			g.do("POST", shop+"?ID="+id, "{}", basic("bill")).is(200, wire.Applied)
 			g.do("POST", shop+"?ID="+id, "{}", basic("web")).fails(wire.CodeTokenNotYours)
 			g.do("UNLOCK", shop, lockDocument(id), basic("web")).fails(wire.CodeForbidden)
-			g.do("UNLOCK", shop, forceUnlock, basic("bill")).fails(wire.CodeForbidden) // another run of the same principal
-			g.do("UNLOCK", shop, forceUnlock, basic("ops")).is(200, wire.Applied)
+			g.do("UNLOCK", shopByAnyID, forceUnlock, basic("bill")).fails(wire.CodeForbidden) // another run of the same principal
+			g.do("UNLOCK", shopByAnyID, forceUnlock, basic("ops")).is(200, wire.Applied)
 			g.do("POST", shop+"?ID="+id, `{"serial":2}`, basic("bill")).fails(wire.CodeStaleOwner)
 			g.do("UNLOCK", shop, lockDocument(id), basic("bill")).is(200, wire.Replayed)
 		}
@@ -262,7 +265,7 @@ func TestTerraformUnderWiderLock(t *testing.T) {
 	s := newSite(t)
 	s.acquire("terraform/", "a script")
 	for _, forceUnlock := range []string{`{"ID":"none"}`, ""} {
-		s.do("UNLOCK", shop, forceUnlock).fails(wire.CodeLockChanged)
+		s.do("UNLOCK", shopByAnyID, forceUnlock).fails(wire.CodeLockChanged)
 	}
 	s.do("UNLOCK", shop, lockDocument("late")).is(200, wire.Replayed)
 }
@@ -275,7 +278,7 @@ func TestTerraformWithShortValues(t *testing.T) {
 	s.node.do(t, &fsm.Configure{Settings: settings})
 	for i := range 100 {
 		s.do("LOCK", shop, lockDocument(fmt.Sprintf("%036d", i))).is(200, wire.Applied)
-		s.do("UNLOCK", shop, "")
+		s.do("UNLOCK", shopByAnyID, "")
 	}
 	s.do("LOCK", shop, lockDocument("long"))
 	for serial := range 200 {

@@ -33,10 +33,10 @@ func TestTerraformUnlockOfLapsedLock(t *testing.T) {
 			} else {
 				lapse()
 			}
-			g.as(test.principal, "UNLOCK", shop, test.body).is(200, wire.Applied)
+			g.as(test.principal, "UNLOCK", shopByAnyID, test.body).is(200, wire.Applied)
 			g.as("bill", "POST", shop+"?ID=a", `{"serial":2}`).fails(wire.CodeStaleOwner)
 			equal(t, "state", `{"serial":1}`, g.as("bill", "GET", shop, "").body)
-			g.as(test.principal, "UNLOCK", shop, test.body).is(200, wire.Replayed)
+			g.as(test.principal, "UNLOCK", shopByAnyID, test.body).is(200, wire.Replayed)
 			g.as("bill", "LOCK", shop, lockDocument("b")).is(200, wire.Applied)
 		})
 	}

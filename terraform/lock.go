@@ -149,5 +149,8 @@ func isFinal(err error) bool {
 	if refused, ok := errors.AsType[*schema.Error](err); ok {
 		return refused.Reason != schema.Busy
 	}
+	if _, ok := errors.AsType[*fsm.InvalidError](err); ok {
+		return true
+	}
 	return refusalCode(err) != "" || errors.Is(err, ErrNoVersion) || errors.Is(err, ErrDamaged)
 }

@@ -100,7 +100,7 @@ func (w *world) newRequest() request {
 	case n < 33:
 		return func(b terraform.Backend) { b.Unlock(ctx, nil) }
 	case n < 40:
-		return func(b terraform.Backend) { b.Rollback(ctx, max(1, earlier)) }
+		return func(b terraform.Backend) { b.Rollback(ctx, max(1, earlier), func(int64) error { return nil }) }
 	case n < 42:
 		return func(b terraform.Backend) { b.Delete(ctx) }
 	}
@@ -118,6 +118,7 @@ func lockDocument(id string) []byte { return fmt.Appendf(nil, `{"ID":%q,"Who":"m
 //   - No ID gets the lock twice.
 //   - The current state can be read, and so can a random earlier one.
 //   - A new version follows the one before, comes from the holder of the lock, and is not a resend.
+//   - A rollback is stored once, with a serial above all that are kept.
 func (w *world) check(d fsm.Decision) {
 	if d.Outcome != fsm.OutcomeApplied {
 		return
@@ -146,6 +147,12 @@ func (w *world) check(d fsm.Decision) {
 		w.t.Errorf("%s wrote under the lock %+v", v.LockID, lock)
 	case w.stored[write]:
 		w.t.Errorf("%s was stored twice", write)
+	case strings.HasPrefix(v.Reason, "rollback"):
+		for _, earlier := range versions[1:] {
+			if earlier.Serial >= v.Serial || earlier.LockID == v.LockID {
+				w.t.Errorf("the rollback %+v follows %+v", v, earlier)
+			}
+		}
 	}
 	w.newest, w.stored[write] = v, true
 }

@@ -22,7 +22,7 @@ func (e *HeldError) WithWarning(refused []byte) []byte {
 		holder.ID += fmt.Sprintf(" since %s UTC", holder.Created.UTC().Format(time.DateTime))
 	}
 	holder.ID += ".\nIf \"Lock Info\" shows another ID, it describes your own run, which has no lock.\n" +
-		"Terraform's force-unlock ignores the ID, and would break the holder's lock."
+		"If the holder has died, break its lock with fencekv locks revoke."
 	body, _ := json.Marshal(holder) // it was decoded from JSON
 	return body
 }

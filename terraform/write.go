@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
@@ -157,33 +156,6 @@ func (b Backend) deleteUnused(ctx context.Context, token uint64, coming ...versi
 // isConflict reports whether another request has changed the keys since a step was planned.
 func isConflict(err error) bool {
 	return refusalCode(err) == fsm.RevisionMismatch || refusalCode(err) == fsm.KeyNotFound
-}
-
-// Rollback stores the contents of an earlier version as a new one. It takes the lock for that.
-func (b Backend) Rollback(ctx context.Context, number uint64) (Result, error) {
-	s, x, err := b.readIndex(ctx)
-	if err != nil {
-		return Result{}, err
-	}
-	reason := strings.TrimSuffix(fmt.Sprintf("rollback to v%d: %s", number, b.Request.Reason), ": ")
-	for _, v := range x.Versions {
-		if v.LockID == b.Request.ID && v.Reason == reason {
-			return Result{Version: v.Version, Token: v.Token}, nil
-		}
-	}
-	v, err := x.find(number)
-	if err != nil {
-		return Result{}, err
-	}
-	parts, err := b.readParts(s, v)
-	if err != nil {
-		return Result{}, err
-	}
-	return b.underLock(ctx, s, fmt.Sprintf("rollback to v%d", number), func(r run) (Result, error) {
-		v = b.signed(s, v, r)
-		v.Who, v.Reason = "", reason
-		return b.addVersion(ctx, v, parts)
-	})
 }
 
 // Delete deletes the Terraform state with all its versions. It takes the lock for that.

@@ -70,8 +70,8 @@ tags:
 
       `UNLOCK` releases the lock if its principal sends its `ID` and `Who`.
 
-      - With only the `ID`, with an empty body or from another principal, it revokes the lock and
-        needs the right `admin`. With `?require-id`, an empty body gets 428.
+      - With only the `ID` or from another principal, it revokes the lock and needs the right `admin`.
+      - An empty body gets 428. With `?require-id=false`, it revokes whichever lock is held.
       - If the lock has already ended, the response is 200 and nothing changes.
       - An unknown `ID` without `Who` gets 409 while the state is locked.
 
@@ -1562,7 +1562,7 @@ paths:
           schema: {type: string}
         - name: rollback
           in: query
-          description: Store this earlier version again.
+          description: Store this earlier version again, with a higher serial unless it is encrypted.
           schema: {type: integer, format: int64}
         - name: Content-MD5
           in: header
@@ -1628,7 +1628,7 @@ paths:
         x-traits: [ForTerraform]
         x-values: false
         parameters:
-          - {name: require-id, in: query, schema: {type: boolean}}
+          - {name: require-id, in: query, schema: {type: boolean, default: true}}
 
   /v1/backup:
     x-constant: RouteBackup

@@ -49,7 +49,7 @@ export FENCEKV_AUTH_TOKEN=$(cat n1/admin.secret)
 fencekv terraform diff shop/prod v1 v2 >diff
 grep encrypted_data diff
 grep private diff && exit 1
-fencekv terraform rollback shop/prod v1
+fencekv terraform rollback shop/prod v1 2>&1 | grep 'saved plans'
 tofu state list | grep private
 `))
 	})
@@ -90,6 +90,36 @@ tofu force-unlock -force "$(awk '$1 == "ID:" {print $2}' refusal.out)" && unlock
 fencekv locks ls terraform/held/ -o json | grep '"held": *true' && free=false || free=true
 test $unlocked = $free
 test $unlocked = `+fmt.Sprint(namesHolder)+`
+`)
+	})
+	t.Run("force-unlock with require-id", func(t *testing.T) {
+		t.Parallel()
+		runPage(t, t.TempDir(), setup+backend("chosen")+`sed -i '/unlock_address/s/chosen/chosen?require-id/' backend.tf
+tofu init
+tofu apply -auto-approve
+sed -i 's/require-id/require-id=false/' backend.tf
+tofu init -reconfigure
+fencekv acquire terraform/chosen/.state/ --holder 'alice@laptop, lock 1f3a' --ttl 1h
+tofu force-unlock -force 1f3a
+tofu apply -auto-approve
+`)
+	})
+	t.Run("saved plan after a rollback", func(t *testing.T) {
+		t.Parallel()
+		// Without a new serial, the apply after the rollback would reach the serial of the saved plan again.
+		runPage(t, t.TempDir(), setup+backend("saved")+`cat >main.tf <<'END'
+variable "servers" { type = set(string) }
+resource "terraform_data" "server" { for_each = var.servers }
+END
+tofu init
+tofu apply -auto-approve -var 'servers=["a"]'
+tofu apply -auto-approve -var 'servers=["a","b"]'
+tofu plan -out stale.plan -var 'servers=["a","b","c"]'
+fencekv terraform rollback saved v1
+tofu apply -auto-approve -var 'servers=["a","new"]'
+tofu apply -no-color stale.plan 2>refusal.out && exit 1
+grep 'Saved plan is stale' refusal.out
+tofu state list | grep new
 `)
 	})
 	t.Run("apply outlasts its token", func(t *testing.T) {

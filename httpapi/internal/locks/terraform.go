@@ -132,7 +132,7 @@ func (t *TerraformCall) Post() error {
 		if err := t.ReadEmptyBody(t.w); err != nil {
 			return err
 		}
-		return t.answer(t.backend.Rollback(t.Context(), number))
+		return t.answer(t.backend.Rollback(t.Context(), number, t.Ticket.HoldBody))
 	}
 	if err := t.readState(); err != nil {
 		return err
@@ -183,7 +183,7 @@ func (t *TerraformCall) isFromTool() bool {
 	return call.IsUnnamedGoProgram(t.Request) && t.Header.Get(wire.HeaderContentMD5) != ""
 }
 
-// Unlock ends the lock that the body names.
+// Unlock ends the lock that the body names. Only with require-id=false does an empty body name the newest.
 func (t *TerraformCall) Unlock() error {
 	if err := t.readChecked(terraform.MaxDocumentBytes); err != nil {
 		return err
@@ -192,6 +192,7 @@ func (t *TerraformCall) Unlock() error {
 	if err != nil {
 		return err
 	}
+	requireID = requireID || !t.Query.Has("require-id")
 	if requireID && len(t.Data) == 0 {
 		return &problem.Problem{
 			Code:   wire.CodeTokenRequired,

@@ -87,7 +87,7 @@ func refusalReason(d *fsm.Decision, sizes fsm.Sizes) string {
 			return fmt.Sprintf("%s is waiting for the lock %q, for at most %d ms, and comes first", holderName(d.Holder), subject, d.RemainingMs)
 		}
 		if fsm.IsEndless(d.RemainingMs) {
-			return fmt.Sprintf("%s holds the lock %q, which has no end. Wait until that run has finished, or use force-unlock", holderName(d.Holder), subject)
+			return fmt.Sprintf("%s holds the lock %q, which has no end. Wait until that run has finished, or use fencekv locks revoke", holderName(d.Holder), subject)
 		}
 		return fmt.Sprintf("%s holds the lock %q. The lease expires in %d ms, unless it is renewed", holderName(d.Holder), subject, d.RemainingMs)
 	case fsm.LockChanged:

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -99,7 +100,10 @@ func terraformRollbackCommand(a *cli.App) *cobra.Command {
 		Short: "Store an earlier version of a state again",
 		Long: `Store an earlier version of a state again, as a new version. That is refused
 while a run holds the lock. It changes only the state, not your infrastructure,
-so run a plan afterwards.`,
+so run a plan afterwards.
+
+The new version gets a higher serial, so the tools refuse plans that were saved
+before. The serial of a state that OpenTofu has encrypted can't be changed.`,
 		Example: "  fencekv terraform rollback shop/prod v1",
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -107,8 +111,12 @@ so run a plan afterwards.`,
 			if err != nil {
 				return err
 			}
-			send := func(ctx context.Context, c *cli.Caller) (*wire.TerraformChanged, error) {
-				return c.RollBackTerraform(ctx, args[0], query, reason)
+			var caller *cli.Caller
+			var stored *wire.TerraformChanged
+			send := func(ctx context.Context, c *cli.Caller) (_ *wire.TerraformChanged, err error) {
+				caller = c
+				stored, err = c.RollBackTerraform(ctx, args[0], query, reason)
+				return stored, err
 			}
 			err = cli.Ask(cmd.Context(), a, send, func(done *wire.TerraformChanged) term.Sheet {
 				return term.Sheet{Head: []string{"state", "version", "rolled back to"}, Rows: [][]string{{done.Name, cli.VersionName(done.Version), args[1]}}}
@@ -116,11 +124,25 @@ so run a plan afterwards.`,
 			if unknown, ok := errors.AsType[*client.UnknownError](err); ok {
 				unknown.RequestID = "" // don't advise a seal, because it does not stop this request
 			}
+			if err == nil && !hasNewSerial(cmd.Context(), caller, stored) {
+				cli.Notef(a, "warning: the state may have kept its old serial, as an encrypted one does. "+
+					"Throw away all saved plans, because outdated ones can look current\n")
+			}
 			return err
 		},
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "`text` kept in the history")
 	return cmd
+}
+
+// hasNewSerial reports whether the history shows that a rollback has a higher serial than all versions before it.
+func hasNewSerial(ctx context.Context, c *cli.Caller, done *wire.TerraformChanged) bool {
+	h, err := cli.Call(ctx, c, func(ctx context.Context) (*wire.TerraformHistory, error) { return c.TerraformHistory(ctx, done.Name) })
+	if err != nil {
+		return false
+	}
+	i := slices.IndexFunc(h.Versions, func(v wire.TerraformVersion) bool { return v.Version == done.Version })
+	return i >= 0 && !slices.ContainsFunc(h.Versions[i+1:], func(v wire.TerraformVersion) bool { return v.Serial >= h.Versions[i].Serial })
 }
 
 // versionQuery returns a query whose parameter has the number of a version such as v1.
