@@ -82,7 +82,7 @@ func imports() map[string][]string {
 		"internal/sys/keyfile":         {"internal/sys/durable", "internal/text/textfile"},
 		"internal/sys/dirkeys":         {"internal/sys/keyfile"},
 		"internal/sys/memory":          {},
-		"internal/sqlguard/mysqlguard": {"internal/certs", "internal/text/textfile"},
+		"internal/sqlguard/mysqlguard": {"internal/certs", "internal/text/shell", "internal/text/textfile"},
 		"internal/sqlguard/pgcheck":    {},
 		"internal/sqlguard/pgguard":    {"client", "internal/sqlguard/pgcheck"},
 		"internal/sys/platform":        {},

@@ -31,7 +31,7 @@ func TestRepairAtStart(t *testing.T) {
 		s.owner.expect(noToken, update)
 
 		s.owner.must(disable + `; GRANT ALL ON fencekv_fences TO other; ALTER TABLE fencekv_fences DISABLE TRIGGER USER`)
-		s.locked(s.as("other"), 0, "The trigger of reports is disabled", "true")
+		s.locked(s.as("other"), 125, "Run fencekv postgres repair as its owner", "true")
 		s.fencekv(s.place, 0, "", "postgres", "repair")
 		s.fencekv(s.place, 0, "", "postgres", "status", "--exit-code")
 		s.owner.must(attach)

@@ -124,15 +124,20 @@ func TestDrivers(t *testing.T) {
 }
 
 // PgBouncer sets the application_name of a pooled connection only for clients that have one. If this
-// fails, the others write with the holder's token and nobody is warned, or the page's remedy is wrong.
+// fails, the others write with the holder's token, or the page's remedy is wrong.
 func TestPoolerLeaksNames(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
 	leaking, safe := s.pooled(), s.pooled(addHost, alwaysReset)
 	for p, want := range map[place]string{leaking: accepted, safe: noToken, s.place: noToken} {
-		for _, args := range [][]string{{"postgres", "status"}, {"lock", daily, "--postgres", "--ttl=1h", "--", "true"}} {
-			if output := s.fencekv(p, 0, "", args...); strings.Contains(output, addHost) != (p == leaking) {
-				t.Errorf("%s, with a leak: %t, prints:\n%s", args[0], p == leaking, output)
+		for refusal, args := range map[int][]string{
+			8: {"postgres", "status", "--exit-code"}, 1: {"postgres", "protect", "reports", "--lock", daily},
+			125: {"lock", daily, "--postgres", "--ttl=1h", "--", "true"},
+		} {
+			if p == leaking {
+				s.fencekv(p, refusal, addHost, args...)
+			} else if output := s.fencekv(p, 0, "", args...); strings.Contains(output, addHost) {
+				t.Errorf("%q prints without a leak:\n%s", args, output)
 			}
 		}
 		a, b := s.takeOver(daily), s.takeOver(daily)
@@ -145,13 +150,13 @@ func TestPoolerLeaksNames(t *testing.T) {
 	}
 }
 
-// If this fails, an old holder that resets its session gets its successor's token, and nobody is warned.
+// If this fails, an old holder that resets its session gets its successor's token.
 func TestPoolerAndReset(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
 	leaking, safe := s.pooled(addHost), s.pooled(addHost, alwaysReset)
 	s.fencekv(leaking, 8, alwaysReset, "postgres", "status", "--exit-code")
-	s.locked(leaking, 0, alwaysReset, "true")
+	s.locked(leaking, 125, alwaysReset, "true")
 	s.fencekv(safe, 0, "", "postgres", "status", "--exit-code")
 	a, b := s.takeOver(daily), s.takeOver(daily)
 	for p, want := range map[place]string{leaking: accepted, safe: noToken, s.place: stale} {
@@ -172,6 +177,7 @@ func TestPoolerAndReset(t *testing.T) {
 	late.must(`RESET ALL`)
 	named.session(t, b.ApplicationName()).must(update)
 	late.expect(noToken, update)
+	s.locked(named, 0, "", "true")
 }
 
 // If this fails, the Python call doesn't do what fencekv lock --postgres does.

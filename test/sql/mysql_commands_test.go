@@ -110,7 +110,9 @@ func mariaStatus(t *testing.T, m *maria) {
 		GRANT INSERT ON %[1]s.* TO %[1]s_d; GRANT SELECT ON reports TO %[1]s_reader;
 		CREATE TABLE users (id INT PRIMARY KEY); CREATE TABLE gone (id INT);
 		ALTER TABLE reports ADD author INT, ADD FOREIGN KEY (author) REFERENCES users (id) ON DELETE CASCADE`, m.name, m.name[1:]))
-	m.fencekv("root", 0, "", "mysql", "protect", "reports", "gone", "--lock", m.name, "--shared-with", m.name+"_a", "--shared-with", m.name+"_d")
+	protect := []string{"mysql", "protect", "reports", "gone", "--lock", m.name, "--shared-with", m.name + "_a", "--shared-with", m.name + "_d"}
+	m.fencekv("root", 0, "", append(protect, "--shared-with", m.name+"_c")...)
+	m.fencekv("root", 0, "", protect...)
 	m.must("DROP TABLE gone")
 	var status mysqlguard.Status
 	check(t, json.Unmarshal([]byte(m.fencekv(m.name, 8, "root@localhost", "mysql", "status", "--exit-code", "-o", "json")), &status))

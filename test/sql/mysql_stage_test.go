@@ -38,6 +38,7 @@ func TestMySQL(t *testing.T) {
 		"drivers": mariaDrivers, "refusals": mariaRefusals, "status": mariaStatus, "names": mariaNames,
 		"other cluster": mariaOtherCluster, "administrator": mariaAdministrator, "random pauses": mariaRandomPauses,
 		"protect together": mariaProtectTogether, "rehearsal": mariaRehearsal, "option files": mariaOptionFiles,
+		"other writers": mariaOtherWriters, "writing runner": mariaWritingRunner,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

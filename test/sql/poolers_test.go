@@ -55,6 +55,7 @@ func TestPerTransaction(t *testing.T) {
 	behindForgetfulPoolers(t, func(t *testing.T, s *stage, pooled place) {
 		s.fencekv(pooled, 8, "--per-transaction", "postgres", "status", "--exit-code")
 		s.locked(pooled, 0, "fencekv_use, and protect reports", "true")
+		s.fencekv(pooled, 1, "Add --per-transaction", "postgres", "protect", "reports", "--lock", daily)
 		s.fencekv(s.place, 1, "exclude each other", "postgres", "protect", "reports", "--lock", daily, "--warn", "--per-transaction")
 		checkHas(t, s.protect("postgres", "reports", "--per-transaction", "--shared-with", "other"), "(per transaction)")
 		s.fencekv(pooled, 0, "", "postgres", "status", "--exit-code")

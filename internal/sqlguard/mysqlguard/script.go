@@ -74,17 +74,26 @@ func (r Rule) Protect(tables ...string) (string, error) {
 		}
 		script += call(versioned("run"), literal("GRANT EXECUTE ON PROCEDURE fencekv.lock_"+id+" TO "+runner.quoted()))
 	}
-	sharers := []string{}
-	for _, text := range r.SharedWith {
-		sharer, err := parseAccount(text)
-		if err != nil {
-			return "", err
-		}
-		sharers = append(sharers, sharer.String())
+	sharers, err := r.sharers()
+	if err != nil {
+		return "", err
 	}
 	list, _ := json.Marshal(sharers) // can't fail
 	change, err := assign(versioned("assign"), tables, literal(id), literal(string(list)))
 	return opening + script + restoreMode + change + closing, err
+}
+
+// sharers returns r.SharedWith as the guard writes accounts.
+func (r Rule) sharers() ([]string, error) {
+	sharers := []string{}
+	for _, text := range r.SharedWith {
+		sharer, err := parseAccount(text)
+		if isAnonymous := sharer.user == "" && sharer.host != ""; err != nil && !isAnonymous {
+			return nil, err
+		}
+		sharers = append(sharers, sharer.String())
+	}
+	return sharers, nil
 }
 
 // Unprotect returns the SQL that takes tables from their locks, in any version of the guard.
@@ -136,6 +145,7 @@ func expand(script string) string {
 	return strings.NewReplacer(
 		"{{version}}", strconv.Itoa(version), "{{is_late}}", isLate, "{{has_rds_kill}}", hasRDSKill, "{{table_rights}}", tableRights,
 		"{{entry}}", "SQL SECURITY INVOKER COMMENT "+entryMark, "{{old_routines}}", oldRoutines, "{{is_lock}}", isLock,
+		"{{writers}}", writersOf("protected_tables"),
 	).Replace(script)
 }
 

@@ -180,7 +180,7 @@ func (s *Status) addFinding(tables []Table, kind, table, other string) {
 	case kind == "writer" && find(table) >= 0:
 		t := &tables[find(table)]
 		t.Writers = append(t.Writers, other)
-		if !slices.Contains(t.SharedWith, other) && !slices.Contains(t.SharedWith, strings.TrimSuffix(other, "@%")) {
+		if !isShared(t.SharedWith, other) {
 			gap("%s can change %s without the lock. Revoke that, or protect the table with --shared-with.", other, table)
 		}
 	case kind == "cascade" && find(other) < 0:

@@ -23,6 +23,7 @@ import (
 type Database struct {
 	*sql.DB
 	config      *pgx.ConnConfig
+	warn        func(string)
 	unconfirmed atomic.Bool // see CheckReplicated
 }
 
@@ -47,12 +48,15 @@ func Connect(ctx context.Context, url string, warn func(string)) (*Database, err
 	config.DefaultQueryExecMode = pgx.QueryExecModeExec  // poolers lose prepared statements
 	config.RuntimeParams["application_name"] = "fencekv" // not the token of an outer lock
 	config.RuntimeParams["client_encoding"] = "UTF8"
-	d := &Database{config: config}
+	if warn == nil {
+		warn = func(string) {}
+	}
+	d := &Database{config: config, warn: warn}
 	var warned sync.Map
 	config.OnNotice = func(_ *pgconn.PgConn, notice *pgconn.Notice) {
 		if notice.Routine == "SyncRepWaitForLSN" { // it has no code, and its text may be translated
 			d.unconfirmed.Store(true)
-		} else if strings.HasPrefix(notice.Code, "FK") && warn != nil {
+		} else if strings.HasPrefix(notice.Code, "FK") {
 			if _, again := warned.LoadOrStore(notice.Message, true); !again {
 				warn(strings.TrimSpace(notice.Message + "\n" + notice.Hint))
 			}
@@ -159,40 +163,4 @@ func WithHint(err error) error {
 // MixesNames reports whether a pooler fails to keep the application_name of each client that has one.
 func (d *Database) MixesNames(ctx context.Context) (bool, error) {
 	return pgcheck.MixesNames(ctx, d.DB)
-}
-
-// LeakWarning says what to do if [Database.LeaksNames] is true.
-const LeakWarning = "A pooler passes the holder's token on to clients that have no application_name or reset it, so they can write, too.\n" +
-	"Set application_name_add_host = 1 and server_reset_query_always = 1 in pgbouncer.ini."
-
-// LeaksNames reports whether a client that has no application_name, or resets it, gets that of the previous
-// client of a pooled connection. It tries that out, so a busy pool can hide the leak.
-func (d *Database) LeaksNames(ctx context.Context) (bool, error) {
-	config := d.config.Copy()
-	delete(config.RuntimeParams, "application_name")
-	nameless, err := pgx.ConnectConfig(ctx, config)
-	if err != nil {
-		return false, err
-	}
-	defer nameless.Close(ctx)
-	for try := range 6 {
-		if try >= 3 { // RESET ALL would also undo the pooler's connect_query
-			if _, err := nameless.Exec(ctx, "RESET application_name"); err != nil {
-				return false, err
-			}
-		}
-		own := nameless.PgConn().ParameterStatus("application_name")
-		if _, err := d.ExecContext(ctx, "SELECT 1"); err != nil { // leaves a name on a connection of the pool
-			return false, err
-		}
-		var name string
-		var pid uint32
-		if err := nameless.QueryRow(ctx, "SELECT current_setting('application_name'), pg_backend_pid()").Scan(&name, &pid); err != nil {
-			return false, err
-		}
-		if direct := pid == nameless.PgConn().PID(); direct || name != own {
-			return !direct, nil
-		}
-	}
-	return false, nil
 }

@@ -52,7 +52,9 @@ func (d *Database) Status(ctx context.Context) (Status, error) {
 		}
 	}
 	if !mixesNames { // which no setting of PgBouncer would mend
-		s.LeaksNames, err = d.LeaksNames(ctx)
+		var leak Leak
+		leak, err = d.FindLeak(ctx)
+		s.LeaksNames = leak != NoLeak
 	}
 	return s, err
 }
@@ -65,21 +67,26 @@ func (d *Database) Gaps(ctx context.Context, lock string, mixesNames bool) ([]st
 }
 
 func (d *Database) readCatalog(ctx context.Context, lock string, mixesNames bool) (s Status, err error) {
-	tx, err := d.BeginTx(ctx, nil)
-	if err != nil {
-		return s, err
-	}
-	defer tx.Rollback()
-	// The planner overestimates the query, and would compile it for seconds.
-	if _, err := tx.ExecContext(ctx, `SELECT set_config('jit', 'off', true) WHERE current_setting('jit', true) = 'on'`); err != nil {
-		return s, err
-	}
 	var found []byte
-	if err := tx.QueryRowContext(ctx, expand(source("status")), lock, mixesNames).Scan(&found); err != nil {
+	if err := d.queryCatalog(ctx, "status", []any{lock, mixesNames}, &found); err != nil {
 		return s, err
 	}
 	err = json.Unmarshal(found, &s)
 	return s, err
+}
+
+// queryCatalog runs the query in a file, which returns one row.
+func (d *Database) queryCatalog(ctx context.Context, file string, args []any, results ...any) error {
+	tx, err := d.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	// The planner overestimates the query, and would compile it for seconds.
+	if _, err := tx.ExecContext(ctx, `SELECT set_config('jit', 'off', true) WHERE current_setting('jit', true) = 'on'`); err != nil {
+		return err
+	}
+	return tx.QueryRowContext(ctx, expand(source(file)), args...).Scan(results...)
 }
 
 // readFence adds what fencekv_fences says about a table.

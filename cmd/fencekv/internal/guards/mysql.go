@@ -58,9 +58,11 @@ func mysqlProtect(a *cli.App, e engine) *cobra.Command {
 		Use:   "protect TABLE... --lock NAME",
 		Short: "Give each holder of a lock an account for tables",
 		Long: `Give tables to a lock. From then on, a command under fencekv lock NAME --mysql
-gets an account that can change them. protect revokes nothing, but lists the
-other accounts that can write. Run it again to add a runner, to change
+gets an account that can change them. Run it again to add a runner, to change
 --shared-with, or to upgrade the guard.
+
+protect revokes nothing. It refuses a new table while another account can change
+it, unless that is an administrator or --shared-with names it.
 
 Run it as root, or with these rights:
   - all on the database fencekv and on those of the tables, with GRANT OPTION
@@ -69,8 +71,8 @@ Run it as root, or with these rights:
   - in MySQL, CONNECTION_ADMIN, ROLE_ADMIN and EVENT
 ` + help.Details + `
 protect then rehearses a takeover with a spare account, and fails if a right is
-missing. That disturbs no holder. The SQL of --print has no rehearsal, so run
-fencekv mysql status after it.
+missing. That disturbs no holder. The SQL of --print has no rehearsal, and
+doesn't look for other accounts, so run fencekv mysql status after it.
 
 On Amazon RDS, the procedure mysql.rds_kill replaces CONNECTION ADMIN.
 
@@ -90,6 +92,9 @@ your grants to the role.`,
 				return e.change(a, cmd, nil, script)
 			}
 			return e.withDatabase(a, cmd, func(ctx context.Context, db database) error {
+				if err := db.(mysql).CheckRule(ctx, rule, tables...); err != nil {
+					return err
+				}
 				if err := db.(mysql).Upgrade(ctx); err != nil {
 					return err
 				}
@@ -107,7 +112,7 @@ your grants to the role.`,
 	}
 	cmd.Flags().StringVar(&rule.Lock, "lock", "", "`name` of the lock")
 	cmd.Flags().StringArrayVar(&rule.Runners, "runner", nil, "let this `account` or default role run the lock's jobs; can be repeated")
-	cmd.Flags().StringArrayVar(&rule.SharedWith, "shared-with", nil, "don't count it as a gap that this `account` or role can write; can be repeated")
+	cmd.Flags().StringArrayVar(&rule.SharedWith, "shared-with", nil, "accept that this `account` or role can write without the lock; can be repeated")
 	cmd.Flags().Bool("print", false, printUsage)
 	return cmd
 }

@@ -47,7 +47,10 @@ Run it as the owner of the tables. If you are a superuser, ALTER TABLE and DROP
 need the lock, too, and later partitions and replacements are covered at once.
 Otherwise they are covered when a holder starts or ends.
 
-Run it again to change the flags of a table. It also upgrades the guard.`,
+Run it again to change the flags of a table. It also upgrades the guard.
+
+Behind a pooler that passes tokens on to other clients, it needs
+--per-transaction or --warn.`,
 		Example: `  fencekv postgres protect reports --lock reports/daily
   fencekv postgres protect orders --lock import --shared-with web --warn
   fencekv postgres protect sales.orders sales.items --lock import --print`,
@@ -60,7 +63,19 @@ Run it again to change the flags of a table. It also upgrades the guard.`,
 			if rule.Warn && rule.PerTransaction {
 				return errors.New("--warn and --per-transaction exclude each other\nBegin with --warn, and then replace it.")
 			}
-			return e.change(a, cmd, tables, rule.Protect(tables...)+pgguard.CoverDDL())
+			if err := checkNames("table", tables); err != nil {
+				return err
+			}
+			script := rule.Protect(tables...) + pgguard.CoverDDL()
+			if only, _ := cmd.Flags().GetBool("print"); only {
+				return e.change(a, cmd, nil, script)
+			}
+			return e.withDatabase(a, cmd, func(ctx context.Context, db database) error {
+				if err := db.(postgres).CheckRule(ctx, rule); err != nil {
+					return err
+				}
+				return runAndShow(ctx, a, db, script)
+			})
 		},
 	}
 	cmd.Flags().StringVar(&rule.Lock, "lock", "", "`name` of the lock")
@@ -111,7 +126,7 @@ type postgres struct{ *pgguard.Database }
 
 func (db postgres) report(ctx context.Context) (report, error) {
 	status, err := db.Status(ctx)
-	r := report{status: status, remarks: postgresRemarks(status), hasGaps: len(status.Gaps) > 0 || status.LeaksNames}
+	r := report{status: status, remarks: postgresRemarks(status), hasGaps: len(status.Gaps) > 0 || leakMatters(status)}
 	for _, t := range status.Tables {
 		writers := accepts(t.Token, t.Retired, t.SharedWith)
 		if t.Warns {
@@ -137,8 +152,14 @@ func postgresRemarks(status pgguard.Status) []string {
 	if len(status.Gaps) > 0 {
 		lines = append(lines, "If triggers or rights are missing, run fencekv postgres repair.")
 	}
-	if status.LeaksNames {
+	if leakMatters(status) {
 		lines = append(lines, pgguard.LeakWarning)
 	}
 	return lines
+}
+
+// leakMatters reports whether a pooler leaks names, unless all protected tables ignore them.
+func leakMatters(status pgguard.Status) bool {
+	trustsNames := len(status.Tables) == 0 || slices.ContainsFunc(status.Tables, func(t pgguard.Table) bool { return !t.PerTransaction })
+	return status.LeaksNames && trustsNames
 }

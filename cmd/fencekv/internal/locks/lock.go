@@ -220,6 +220,9 @@ func (h *hold) fenceDatabases(ctx context.Context, c *cli.Caller) (variables []s
 			return nil, err
 		}
 	}
+	if err := h.databases.check(ctx, h.lease.Resource(), h.app.Flags.Timeout); err != nil {
+		return nil, err
+	}
 	return h.databases.register(ctx, c.Client, h.lease)
 }
 

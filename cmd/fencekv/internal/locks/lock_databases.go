@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -18,6 +19,9 @@ import (
 // guard fences the command in the databases of one kind.
 type guard interface {
 	connect(ctx context.Context, url string) error
+	// check refuses a lock whose tables are proven to be open to the command after it has lost the lock, or
+	// to others with its token. It changes nothing.
+	check(ctx context.Context, lock string) error
 	// register shuts older holders out. It returns the variables for the command.
 	register(ctx context.Context, store *client.Client, lease *client.Lease) (variables []string, err error)
 	// retire shuts this holder out, if it has registered.
@@ -69,6 +73,19 @@ func connectDatabases(ctx context.Context, a *cli.App, cfg lockConfig) (d databa
 		return nil, err
 	}
 	return d, nil
+}
+
+// check runs before any database is changed.
+func (d databases) check(ctx context.Context, lock string, timeout time.Duration) error {
+	for _, g := range d {
+		limited, cancel := context.WithTimeout(ctx, timeout)
+		err := g.check(limited, lock)
+		cancel()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (d databases) register(ctx context.Context, store *client.Client, lease *client.Lease) (variables []string, err error) {

@@ -60,6 +60,10 @@ func (g *mysqlGuard) connect(ctx context.Context, url string) (err error) {
 	return err
 }
 
+func (g *mysqlGuard) check(ctx context.Context, lock string) error {
+	return g.db.CheckRunner(ctx, lock)
+}
+
 func (g *mysqlGuard) register(ctx context.Context, store *client.Client, lease *client.Lease) ([]string, error) {
 	// The wait for an older holder's rollback has no limit but the lease.
 	ctx, stop := context.WithCancelCause(ctx)

@@ -39,6 +39,7 @@ type postgresGuard struct {
 	warner
 	all          []*pgguard.Database
 	mixesNames   []bool                 // for each database, whether a pooler would give the command's name to others
+	leaks        []pgguard.Leak         // for each database
 	registration *fencesql.Registration // nil before register and after retire
 }
 
@@ -54,11 +55,24 @@ func (d *postgresGuard) connect(ctx context.Context, url string) error {
 	}
 	db.SetMaxIdleConns(1) // only that check needs two
 	d.mixesNames = append(d.mixesNames, mixes)
-	if mixes {
-		return nil
+	leak := pgguard.NoLeak
+	if !mixes {
+		leak, _ = db.FindLeak(ctx) // the lock works without this check
 	}
-	if leaks, _ := db.LeaksNames(ctx); leaks { // the lock works without this check
-		d.warn(pgguard.LeakWarning)
+	d.leaks = append(d.leaks, leak)
+	return nil
+}
+
+func (d *postgresGuard) check(ctx context.Context, lock string) error {
+	hidesTokens := slices.Contains(d.mixesNames, true) || strings.HasSuffix(d.app.Env(envAppName), onlyForUse)
+	for i, db := range d.all {
+		leak := d.leaks[i]
+		if hidesTokens { // the command's name is then worth nothing to others
+			leak = pgguard.NoLeak
+		}
+		if err := db.CheckHolder(ctx, lock, leak); err != nil {
+			return err
+		}
 	}
 	return nil
 }
