@@ -2,17 +2,13 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 
 	"filippo.io/age"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/backupdir"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 )
@@ -23,7 +19,10 @@ type backupEncryption struct {
 	plain bool                   // --plain
 	given []*age.X25519Recipient // --recipient
 
-	doubt string // why the file is plain, although it may be of an encrypted cluster; set by choose
+	// The result of keyFromStatus. It is asked only once, because a download may break off while it waits.
+	asked   bool
+	nodeKey []string
+	doubt   string // why the file may be plain although the cluster is encrypted
 }
 
 func (e *backupEncryption) validate() error {
@@ -45,8 +44,12 @@ func (e *backupEncryption) choose(ctx context.Context, c *cli.Caller, announced 
 	if e.plain || len(e.given) > 0 {
 		return e.given, nil
 	}
-	if e.doubt = ""; len(announced) == 0 {
-		announced, e.doubt = keyFromStatus(ctx, c)
+	if len(announced) == 0 {
+		if !e.asked {
+			e.asked = true
+			e.nodeKey, e.doubt = keyFromStatus(ctx, c)
+		}
+		announced = e.nodeKey
 	}
 	if len(announced) == 0 && e.looksEncrypted() {
 		return nil, fmt.Errorf("%s would be plain, because the cluster names no key to encrypt it for\nGive a public key with --recipient, or choose a name without %s.",
@@ -62,14 +65,7 @@ func (e *backupEncryption) choose(ctx context.Context, c *cli.Caller, announced 
 // keyFromStatus is for nodes before 0.12.0. They name only their own key, and only to callers with the right
 // metrics. Without it there is a doubt but no error, because that would stop a nightly backup during an upgrade.
 func keyFromStatus(ctx context.Context, c *cli.Caller) (keys []string, doubt string) {
-	var node wire.Status
-	answer, err := c.Do(ctx, client.Call{
-		Method: http.MethodGet, Path: wire.RouteStatus, Header: http.Header{wire.HeaderPrefer: {wire.PreferAnyStatus}},
-	})
-	if err == nil {
-		err = json.Unmarshal(answer.Body, &node)
-	}
-	switch {
+	switch node, err := c.Status(ctx); {
 	case err != nil:
 		return nil, "and no node has said whether the cluster is encrypted"
 	case node.EncryptedTo != "":
