@@ -92,6 +92,7 @@ func faults() map[string]fault {
 		"short memory":        {"RequestWindowShort warning", 3, "request_window", set(20)},
 		"log hangs":           {"LogLinesDropped warning", 1, "log_lines", rise(1)},
 		"audit log hangs":     {"LogLinesDropped warning", 1, "audit_lines", rise(1)},
+		"audit log is full":   {"LogLinesDropped warning", 1, "troubles.*audit-log", set(1)},
 		"quota of bytes":      {"QuotaNear warning", 3, `fencekv_prefix_bytes"`, set(1e9)},
 		"quota of keys":       {"QuotaNear warning", 3, `fencekv_prefix_keys"`, set(900)},
 		"quota of rollouts":   {"QuotaNear warning", 3, `fencekv_prefix_rollout_bytes"`, set(1e9)},
