@@ -21,13 +21,53 @@ type intendedBreak struct {
 }
 
 // breaks is the one list of intended breaks. Each release begins with an empty one.
-var breaks = []intendedBreak{}
+var breaks = []intendedBreak{
+	{
+		changelog: "`adopt` in an acquire, `POST /v1/purge`",
+		names:     []string{"route POST /v1/purge", "parameter POST /v1/purge *", "field Purged.*", "json remaining", "field Acquire.adopt", "json adopt"},
+	},
+	{
+		changelog: "Used `fencekv_decisions_total`",
+		names:     []string{"metric fencekv_decisions_total*", "label fencekv_decisions_total *"},
+	},
+	{
+		changelog: "Read `oldest` of the decisions, `issuer` of a lock, `logStore`, `externalTokens` or `olderNodes`",
+		names: []string{
+			"field Decisions.oldest", "field Lock*.issuer", "field Status.logStore", "field Settings.externalTokens", "field Rollout.olderNodes",
+			"field Changed.key", "field Changed.version", "field Changed.created",
+			"json oldest", "json logStore", "json externalTokens", "json olderNodes", "go ./httpapi/wire.Rollout.OlderNodes: removed",
+		},
+	},
+	{
+		changelog: "Used a deprecated Go name, `tree.LoadExact` or `tree.WriteTyped`",
+		names: slices.Concat(
+			removedFrom("client", "(?Client).Request", "Call.Identified", "Call.Once", "Call.Open", "ExternallyFencedError",
+				"LockOptions.Adopt", "Op.As", "Retry", "*Error.Count", "*Error.Fingerprint", "*Error.Remaining"),
+			removedFrom("client/fencesql", "Table"),
+			removedFrom("client/publish", "ErrCollected"),
+			removedFrom("client/tree", "LoadExact", "Tree.KeepTypes", "WriteTyped"),
+			removedFrom("httpapi/wire", "Acquire.Adopt", "Changed.Created", "Changed.Key", "Changed.Version", "CodeExternallyFenced",
+				"Decisions.Oldest", "HeaderForwarded", "Lock*.Issuer", "PointsPrefix", "Purged", "RoutePurge", "Settings.ExternalTokens",
+				"Status.LogStore", "Enforcement.RequestID", "Lock*.RequestID", "Waiter.RequestID",
+				"Decision.Count", "Facts.Count", "Problem.Count", "*.Fingerprint", "*.Remaining"),
+		),
+	},
+}
+
+// removedFrom returns the patterns for names that a Go package has lost.
+func removedFrom(pkg string, names ...string) (patterns []string) {
+	for _, name := range names {
+		patterns = append(patterns, "go ./"+pkg+"."+name+": removed")
+	}
+	return patterns
+}
 
 // privateEdits adapt the release's tests where they know more than a program may: internals of a
 // client, or the words of a message. They must change nothing that the manual promises.
 var privateEdits = []edit{
 	// Programs must accept the fields and values that a release adds. Its own tests don't.
 	{"test/kit/apicheck/check.go", "if Exempt(r.Method) {", "if true {"},
+	{"test/kit/harness/client.go", "d.DisallowUnknownFields()", ""},
 }
 
 // If this fails, users upgrade without learning that their programs will break.

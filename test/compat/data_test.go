@@ -85,7 +85,7 @@ func raiseLevel(t *testing.T, n *harness.Node) {
 
 func checkBackup(t *testing.T, n *harness.Node, file string, exchanges []frozen.Exchange) {
 	run(t, ".", thisBuild(), "verify", file)
-	run(t, ".", thisBuild(), "restore", "--yes", "--addr", n.Endpoint(), "--timeout", harness.Patience.String(), file)
+	run(t, ".", thisBuild(), "restore", "--yes", "--allow-open", "--addr", n.Endpoint(), "--timeout", harness.Patience.String(), file)
 	checkAnswers(t, n, exchanges)
 }
 

@@ -169,15 +169,20 @@ func writeSettings(d *desk) {
 		fmt.Fprintf(&text, "%s: %s\n", flag[2:], value)
 	}
 	d.write("fencekv.yaml", text.String())
+	d.start()
+	d.node.Stop()
 	d.write("settings.json", startWithSettings(d))
 }
 
-// useSettings founds a new cluster, because the old one has the settings in its data.
+// useSettings founds a new cluster, because the old one has the settings in its data. The node is a member before
+// it gets the file, as in an upgrade, because a new node refuses the empty settings there.
 func useSettings(d *desk) {
 	d.relocate("fencekv.yaml")
 	for _, name := range []string{"data", "backups", "copy", "audit.log"} {
 		check(d.t, os.RemoveAll(d.path(name)))
 	}
+	d.start()
+	d.node.Stop()
 	d.sameFields(startWithSettings(d), "settings.json")
 	d.same("the response for an allowed host", fmt.Sprint(statusForHost(d, "kv.example")), "200")
 	if log := d.node.LogEnd(); !strings.Contains(log, `{"`) || !exists(d.path("audit.log")) {
@@ -188,7 +193,9 @@ func useSettings(d *desk) {
 // startWithSettings returns the cluster's settings, after the node has made and copied a backup.
 func startWithSettings(d *desk) string {
 	check(d.t, os.Mkdir(d.path("backups"), 0o700))
-	d.start("--config", d.path("fencekv.yaml"))
+	d.node.Args = append(d.node.Args, "--config", d.path("fencekv.yaml"), "--insecure-allow-plaintext") // the file names a proxy
+	d.node.Start()
+	d.node.AwaitReady()
 	d.fencekv("put", "key", "worth a backup")
 	harness.Await(d.t, "an automatic backup", func() bool {
 		found, _ := filepath.Glob(d.path("backups/*")) // the pattern is valid

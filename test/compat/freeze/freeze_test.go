@@ -39,7 +39,7 @@ func TestFreezeData(t *testing.T) {
 
 	// A running node finishes a sweep at once, and nobody writes fast here. TestFreezeLog has snapshots with both.
 	frozen.NeedAllRecords(t, [][]byte{takeSnapshot(t, s.n)}, "sweep", "brief request record", "gap in the request records",
-		"key of request hashes", "writer of short request records", "short request records", "hashes of requests")
+		"key of request hashes", "writer of short request records", "short request records", "hashes of requests", "mark of an encrypted cluster")
 	s.n.Start()
 	s.n.AwaitReady()
 	check(t, os.WriteFile(file(frozen.BackupFile), s.send("GET", wire.RouteBackup, nil, nil).Body, 0o644))
@@ -58,7 +58,7 @@ func TestFreezeData(t *testing.T) {
 		s.n.Stop()
 	}
 	fresh := harness.Start(t, 1).Nodes[0]
-	if output, err := harness.Command("restore", "--yes", "--addr", fresh.Endpoint(), file(frozen.BackupFile)); err != nil {
+	if output, err := harness.Command("restore", "--yes", "--allow-open", "--addr", fresh.Endpoint(), file(frozen.BackupFile)); err != nil {
 		t.Fatalf("%v\n%s", err, output)
 	}
 	answers[frozen.BackupFile] = s.newRecorder(fresh, "").askRestored()

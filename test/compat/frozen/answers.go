@@ -61,12 +61,19 @@ func (e *Exchange) Check(t testing.TB, c rawclient.Client) {
 	}
 }
 
+// retired has the fields that responses no longer have, each with the constant that releases sent in it. They
+// showed no stored data.
+var retired = map[string]any{"externalTokens": false, "issuer": "internal", "oldest": 1.0}
+
 // Differences compares two decoded JSON values. Objects in now may have more fields than in was.
 func Differences(path string, was, now any) (found []string) {
 	switch was := was.(type) {
 	case map[string]any:
 		now, _ := now.(map[string]any)
 		for _, name := range slices.Sorted(maps.Keys(was)) {
+			if constant, isRetired := retired[name]; isRetired && was[name] == constant {
+				continue
+			}
 			found = append(found, Differences(path+"."+name, was[name], now[name])...)
 		}
 		return found

@@ -22,7 +22,7 @@ type Header = rawclient.Header
 type Answer = rawclient.Answer
 
 // Decode returns the body of a 2xx answer as a T. It fails the test if the answer is another one,
-// or has a field that T does not have.
+// or if this build has sent a field that T does not have.
 func Decode[T any](t testing.TB, a Answer) T {
 	t.Helper()
 	var into T
@@ -30,7 +30,9 @@ func Decode[T any](t testing.TB, a Answer) T {
 		t.Fatalf("want success, got %s", a)
 	}
 	d := json.NewDecoder(strings.NewReader(string(a.Body)))
-	d.DisallowUnknownFields()
+	if !a.OfOtherBuild {
+		d.DisallowUnknownFields()
+	}
 	if err := d.Decode(&into); err != nil {
 		t.Fatalf("decode %s: %v", a, err)
 	}
@@ -54,6 +56,7 @@ func (c Client) Do(ctx context.Context, method, path string, header Header, body
 	if err == nil && c.checker != nil {
 		c.checker.Check(a.Request, apicheck.Answer{Status: a.Status, Header: a.Header, Body: a.Body})
 	}
+	a.OfOtherBuild = c.checker == nil
 	return a, err
 }
 

@@ -37,7 +37,8 @@ type Answer struct {
 	Header http.Header
 	Body   []byte
 
-	Request *http.Request // that it answers
+	Request      *http.Request // that it answers
+	OfOtherBuild bool          // so it may have fields that this one lacks
 }
 
 // Outcome returns what the answer says about the effect of a write.
