@@ -13,7 +13,7 @@ import (
 // contains a Problem.
 //
 // Use Code and not Detail to decide what to do, because Detail may change. If Applied is set, an
-// earlier try of the call took effect, even though Outcome is not_applied.
+// earlier try of the call took effect.
 type Problem = wire.Problem
 
 // Code identifies a decision or an error. The constants are in package httpapi/wire, and

@@ -94,7 +94,7 @@ func TestForgottenWrite(t *testing.T) {
 	write().is(201, wire.Applied)
 	s.node.pass(20 * time.Second)
 	s.acquire("k", "B")
-	if p := write().is(409, wire.Refused).fails(wire.CodeStaleOwner); p.Applied == nil || p.Outcome != wire.NotApplied {
+	if p := write().is(409, wire.Refused).fails(wire.CodeStaleOwner); p.Applied == nil || p.Outcome != wire.Applied {
 		t.Errorf("%+v", p)
 	}
 	s.node.pass(time.Hour)

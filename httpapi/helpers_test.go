@@ -163,6 +163,8 @@ func (a *answer) check(method, target string) {
 	stoppedHalfway := strings.HasPrefix(p.Detail, "a part of the tree is rolled back")
 	if p.Code == wire.CodeOutcomeUnknown || mutation && p.Horizon != 0 || stoppedHalfway {
 		want.Outcome = wire.Unknown
+	} else if p.Applied != nil {
+		want.Outcome = wire.Applied
 	}
 	equal(a.t, a.what, want, p, "Detail", "Field", "Facts", "Node")
 	if p.Status != a.status {

@@ -84,7 +84,7 @@ func TestLateWorker(t *testing.T) {
 			t.Fatalf("A's late write: %T %v", err, err)
 		}
 		_, err = c.Put(t.Context(), "app/report", []byte("A's draft"), a.Fence(), client.RequestID("draft"))
-		if stale, ok := errors.AsType[*client.StaleOwnerError](err); !ok || stale.Applied == nil || stale.Applied.Revision != before.Revision {
+		if stale, ok := errors.AsType[*client.StaleOwnerError](err); !ok || stale.Applied == nil || stale.Applied.Revision != before.Revision || stale.Outcome != wire.Applied {
 			t.Fatalf("A's repeated write, which had taken effect: %T %v", err, err)
 		}
 		entry, err := c.Get(t.Context(), "app/report")

@@ -2635,7 +2635,7 @@ components:
         - `not_applied`: it did not reach the store, and this copy changed nothing.
         - `unknown`: it may have taken effect, or still may.
 
-        If an error has the field `applied`, an earlier copy took effect.
+        After `refused`, the body's `outcome` is `applied` if an earlier copy took effect.
       schema: {type: string, x-extensible-enum: [applied, replayed, refused, not_applied, unknown]}
     Fence-Proxied:
       description: On a refusal or a batch, says that a proxy may have sent the request twice.
@@ -3544,10 +3544,10 @@ components:
             code: {$ref: '#/components/schemas/Code'}
             outcome:
               type: string
-              x-extensible-enum: [not_applied, unknown]
+              x-extensible-enum: [not_applied, unknown, applied]
               description: >-
-                With `unknown`, the request may have taken effect, or still may. `not_applied` is
-                only about this copy of it, see `applied`.
+                With `unknown`, the request may have taken effect, or still may. With `applied`, this
+                copy was refused, but an earlier one took effect. The field `applied` says when.
             field: {type: string, description: The part of the request that is wrong.}
             node: {type: string, description: The node that responded.}
 
@@ -3684,7 +3684,7 @@ components:
         cause: {type: string, x-extensible-enum: [issue, write, revoke, displace, restore]}
 
     AppliedAt:
-      description: An earlier copy of a refused request took effect, even if `outcome` is `not_applied`.
+      description: An earlier copy of a refused request took effect.
       type: object
       required: [revision]
       properties:

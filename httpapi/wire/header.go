@@ -48,9 +48,9 @@ const (
 // Outcome says what became of a write or lock operation.
 type Outcome string
 
-// The outcomes. A header can have any of them. In a JSON body, a refusal is not_applied, and a
-// replay is applied with "replayed":true. Refused and NotApplied are about one copy of a request:
-// Facts.Applied is set if an earlier copy took effect.
+// The outcomes. A header can have any of them. In a JSON body, a replay is applied with
+// "replayed":true. A refusal is not_applied there, or applied if an earlier copy of the request took
+// effect, see Facts.Applied.
 const (
 	Applied    Outcome = "applied"     // it took effect
 	Replayed   Outcome = "replayed"    // it took effect earlier, under the same request ID

@@ -7,7 +7,7 @@ type Problem struct {
 	Status  int     `json:"status"`
 	Detail  string  `json:"detail"`
 	Code    Code    `json:"code"`
-	Outcome Outcome `json:"outcome"`         // not_applied or unknown; always not_applied on a read. See also Applied
+	Outcome Outcome `json:"outcome"`         // not_applied, unknown, or applied if an earlier copy took effect
 	Field   string  `json:"field,omitempty"` // the part of the request that is wrong
 	Facts
 	Node string `json:"node"`
@@ -27,7 +27,7 @@ type Facts struct {
 	Issued     uint64       `json:"issued,omitempty"`    // the latest token of the resource
 	IssuedFor  string       `json:"issuedFor,omitempty"` // the resource that the token belongs to, if it does not cover the key
 	RequestID  string       `json:"requestId,omitempty"`
-	Applied    *AppliedAt   `json:"applied,omitempty"`  // an earlier copy of the request took effect, whatever the outcome says
+	Applied    *AppliedAt   `json:"applied,omitempty"`  // an earlier copy of the request took effect
 	FailedOp   *int64       `json:"failedOp,omitempty"` // index of the operation that made the transaction fail
 
 	Holder      string `json:"holder,omitempty"` // of the lock

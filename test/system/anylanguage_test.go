@@ -124,7 +124,7 @@ func workerLosesResponse(t *testing.T, n *harness.Node) {
 	}
 }
 
-// The resend gets stale_owner and not_applied. A worker that ignores the field applied fails here.
+// The resend gets stale_owner. A worker that takes every error for a write that was not stored fails here.
 func workerLosesResponseAndLock(t *testing.T, n *harness.Node) {
 	relay := startWriteTrap(t, n, true)
 	w := startRubyWorker(t, n, relay.url, shortLease)

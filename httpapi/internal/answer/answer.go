@@ -292,8 +292,11 @@ func (a *Sender) SendProblem(w http.ResponseWriter, c *call.Call, err error) {
 func (a *Sender) ProblemBody(p *problem.Problem) *wire.Problem {
 	info, _ := wire.Lookup(p.Code)
 	outcome := wire.NotApplied
-	if p.Unknown {
+	switch {
+	case p.Unknown:
 		outcome = wire.Unknown
+	case p.Facts.Applied != nil: // the caller asks about its request, and not about one copy
+		outcome = wire.Applied
 	}
 	return &wire.Problem{
 		Type: wire.RouteProblems + string(info.Code), Title: info.Title, Status: info.Status,

@@ -83,7 +83,10 @@ func problemOf(t try, revision uint64) wire.Problem {
 		p.Outcome, p.Detail = wire.Unknown, "It may have had an effect."
 	}
 	if t.options.has("was-applied") {
-		p.Applied = &wire.AppliedAt{Revision: revision}
+		p.Outcome, p.Applied = wire.Applied, &wire.AppliedAt{Revision: revision}
+	}
+	if t.options.has("old-outcome") { // as a node of 0.11.0 says it
+		p.Outcome = wire.NotApplied
 	}
 	if t.options.has("outdated") {
 		p.Horizon, p.Revision = revision, revision
