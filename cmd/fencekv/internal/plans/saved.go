@@ -214,7 +214,7 @@ func (s *Saved) kinds() kindPair {
 }
 
 func (s *Saved) notes() []string {
-	notes := slices.Clone(s.file.Notes)
+	notes := slices.DeleteFunc(slices.Clone(s.file.Notes), func(note string) bool { return strings.HasPrefix(note, saltNote) })
 	for i, note := range notes {
 		notes[i] = term.Printable(note)
 	}

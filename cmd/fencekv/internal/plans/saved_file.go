@@ -3,6 +3,7 @@ package plans
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -45,8 +46,7 @@ func (s Strategy) format(targetVersion int) int {
 	return strategyFormat
 }
 
-// planFile is a saved plan as JSON. It has no time and no random part, so the same changes to the same
-// revision give the same file.
+// planFile is a saved plan as JSON. Its last note is a salt, see saltNote.
 type planFile struct {
 	Format   int      `json:"fencekvPlan"`
 	Store    string   `json:"store"`
@@ -63,6 +63,11 @@ type planFile struct {
 	// because version control and CI systems change line ends and spacing. See checksum.
 	Sum string `json:"sha256"`
 }
+
+// saltNote begins a note with random text. The checksum covers it, so the request IDs that show the checksum
+// don't confirm a guessed password. It has no field, because 0.11.0 refuses a plan with a field that it doesn't
+// know.
+const saltNote = "salt of the checksum: "
 
 type savedChange struct {
 	Key       string     `json:"key"` // without the prefix
@@ -205,6 +210,7 @@ func (p *Plan) file(m mask, flags *Flags) (f planFile, secrets int) {
 	for _, note := range p.Want.Notes {
 		f.Notes = append(f.Notes, strings.ToValidUTF8(note, "?"))
 	}
+	f.Notes = append(f.Notes, saltNote+rand.Text())
 	f.Sum = f.checksum()
 	return f, secrets
 }
