@@ -36,7 +36,7 @@ func TestRollbackOnly(t *testing.T) {
 			s.run("rollback "+flags, "", wire.ExitUsage, pattern)
 		}
 		s.run(fmt.Sprint("rollback app/ --only ", s.lastChange()+100), "", wire.ExitNotFound, "no change of revision")
-		s.run(fmt.Sprint("rollback app/ --only ", first), "", wire.ExitRevisionMismatch, fmt.Sprintf(`"app/name" was written again at revision %d`, second))
+		s.run(fmt.Sprint("rollback app/ --only ", first), "", wire.ExitRevisionMismatch, fmt.Sprintf(`"app/name" was written again at revision %d.*\nList revision %[1]d too`, second))
 		both := fmt.Sprintf("rollback app/ --only %d,%d", second, first)
 		s.run(both+" --dry-run", "", 0, `(?s)newer.*old.*1 to add, 1 to update, 1 to delete`)
 		s.run("get app/name", "", 0, "^newer")

@@ -57,8 +57,9 @@ func planRevert(state *fsm.State, prefix string, only []uint64) (_ *rollbackPlan
 	if _, unknown := errors.AsType[*history.NoChangeError](err); unknown {
 		return nil, p.refuse(wire.CodeKeyNotFound, "under %q, %v. Nothing was changed. Use a revision that its history lists", prefix, err)
 	}
-	if _, rewritten := errors.AsType[*history.RewrittenError](err); rewritten {
-		return nil, p.refuse(wire.CodeRevisionMismatch, "%v, and this would undo that too. Nothing was changed", err)
+	if later, rewritten := errors.AsType[*history.RewrittenError](err); rewritten {
+		return nil, p.refuse(wire.CodeRevisionMismatch, "%v, and this would undo that too. Nothing was changed. "+
+			"List revision %d too, or roll back the other keys one by one", err, later.Revision)
 	}
 	if err != nil {
 		return nil, goneProblem(err, history.Tree, state, prefix)
