@@ -49,3 +49,6 @@ func (op *Require) apply(b *Batch) Decision {
 	b.addRequestEvent(d)
 	return d
 }
+
+// RequiresToken reports whether a Require covers key.
+func (s *State) RequiresToken(key string) bool { return s.tokenRules(key).required }

@@ -150,6 +150,7 @@ func TestAdministration(t *testing.T) {
 	equal(t, "required", wire.Changed{Resource: "k", Code: "required"}, required, "Receipt")
 	s.do("POST", "/v1/require/k", "", "Idempotency-Key: r").is(200, wire.Replayed)
 	s.do("PUT", "/v1/kv/k", "v").is(428, wire.Refused).fails(wire.CodeTokenRequired)
+	equal(t, "fenced", wire.Fenced{Fenced: true, Required: true}, decode[wire.Fenced](s.do("GET", "/v1/fenced/k", "")), "Read")
 
 	a := s.acquire("k", "A")
 	revoked := decode[wire.Changed](s.do("POST", "/v1/revoke/k", "").is(200, wire.Applied))

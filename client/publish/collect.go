@@ -29,10 +29,17 @@ type Collection struct {
 	Foreign []string `json:"foreign,omitempty"`
 }
 
+const (
+	// DefaultGrace lets a backup of the last 30 days find the files that it names.
+	DefaultGrace = 30 * 24 * time.Hour
+	// NoGrace deletes an upload as soon as the store no longer names it.
+	NoGrace time.Duration = -1
+)
+
 // CollectOptions say what Collect may delete.
 type CollectOptions struct {
 	// Grace is how long an upload is kept after it was written or replaced. It compares the clocks
-	// of the bucket, the publishers, the leader and this machine.
+	// of the bucket, the publishers, the leader and this machine. Default: DefaultGrace.
 	Grace time.Duration
 	// Dry changes nothing.
 	Dry bool
@@ -114,7 +121,8 @@ func (s *Store) survey(ctx context.Context, key string, token uint64, recorded b
 	if err = cmp.Or(searchErr, originErr, err); err != nil {
 		return nil, err
 	}
-	young := func(t time.Time) bool { return time.Since(t) < o.Grace }
+	grace := max(cmp.Or(o.Grace, DefaultGrace), 0)
+	young := func(t time.Time) bool { return time.Since(t) < grace }
 	var next time.Time // of the upload after u; without a mark, u was replaced about then
 	slices.SortFunc(uploads, func(a, b upload) int { return b.modified.Compare(a.modified) })
 	for i, u := range uploads {

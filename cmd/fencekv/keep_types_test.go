@@ -164,7 +164,7 @@ func (e *editor) put() {
 	key, text := e.prefix+key, e.want[key].Text
 	way := oneOf(e.random, "command", "transaction", "fetch")
 	if way == "command" {
-		e.fencekv([]byte(text), "put", key, "-")
+		e.fencekv([]byte(text), "put", key, "-", "--allow-empty")
 		return
 	}
 	fmt.Fprintln(&e.log, way, key, text)

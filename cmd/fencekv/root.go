@@ -91,7 +91,7 @@ file as one transaction, rolls it out to your services, and can undo it.`,
 	f := root.PersistentFlags()
 	f.StringVar(&a.Flags.Addr, "addr", cli.DefaultAddr, "`URLs` of the nodes, separated by commas; or "+cli.EnvAddr)
 	f.StringVar(&a.Flags.Context, "context", "", "`name` of the cluster, see fencekv context; or "+cli.EnvContext)
-	f.StringVar(&a.Flags.FenceToken, "fence-token", "", "fencing `token` to write with, '' for none; or "+cli.EnvFenceToken)
+	f.StringVar(&a.Flags.FenceToken, "fence-token", "", "fencing `token` to write with; or "+cli.EnvFenceToken)
 	f.StringVar(&a.Flags.AuthTokenFile, "auth-token-file", "", "`file` with your credential; or "+cli.EnvAuthToken)
 	for _, s := range a.Flags.Login.Sources() {
 		f.StringVar(s.Value, s.Flag, "", s.Usage+"; or "+s.Env)

@@ -167,7 +167,7 @@ func TestLockCoversWhatItsCommandWrites(t *testing.T) {
 	const sent = ""
 	uncovered := func(resource, wanted string) string {
 		return fmt.Sprintf("fencekv: the lock \"deploy\" does not cover %s\nLock %s instead. Or use a transaction that lists your token and checks a key of your lock: see fencekv txn --help.\n"+
-			"With --fence-token '' the write is not fenced: it succeeds even after your lock is lost.\n", resource, wanted)
+			"After env -u FENCEKV_FENCE_TOKEN the write is not fenced: it succeeds even after your lock is lost.\n", resource, wanted)
 	}
 	version, prefix := uncovered("app/version", "app/version or app/"), uncovered("app/", "app/")
 	for _, c := range []struct {
@@ -187,7 +187,6 @@ func TestLockCoversWhatItsCommandWrites(t *testing.T) {
 		{"app/", []string{"txn", txn}, sent},
 		{"deploy", []string{"txn", txnWithTokens}, sent},
 		{"deploy", []string{"put", "app/version", "1", "--fence-token", "8"}, sent},
-		{"deploy", []string{"put", "app/version", "1", "--fence-token", ""}, sent},
 		{"", []string{"put", "app/version", "1"}, sent},
 	} {
 		t.Run(c.lock+" "+strings.Join(c.line, " "), func(t *testing.T) {

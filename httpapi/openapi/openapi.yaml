@@ -3529,6 +3529,7 @@ components:
           required: [fenced]
           properties:
             fenced: {type: boolean}
+            required: {type: boolean, description: A `require` covers the key.}
 
     Problem:
       description: An error, as in RFC 9457.

@@ -150,6 +150,7 @@ type Locks struct {
 
 // Fenced answers GET /v1/fenced/{key}.
 type Fenced struct {
-	Fenced bool `json:"fenced"` // a write to the key needs a token
+	Fenced   bool `json:"fenced"`             // a write to the key needs a token
+	Required bool `json:"required,omitempty"` // because of a require, so a writer must not take a lock that nobody asked for
 	Read
 }

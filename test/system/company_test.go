@@ -40,6 +40,8 @@ state  healthy: 2 of 2 consumers healthy
 // companyPromises tries what the guides say without showing it, and pipeline.sh. SOPS stands for their recipe.
 const companyPromises = `
 $ true | fencekv put secrets/prod/api/webhook/key -   # fails
+fencekv: standard input is empty. …
+$ fencekv put secrets/prod/api/webhook/key ''   # fails
 fencekv: schema violation: …
 $ test "$(fencekv get secrets/prod/api/webhook/key)" = '` + typedPassword + `'
 $ echo 'smtp: whole' >web.sops.yaml; sops() { sh -c "${3/'{}'/$2}"; }; SOPS

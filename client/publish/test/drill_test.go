@@ -97,7 +97,7 @@ func (d *drill) work(number, after int) {
 		d.acked = max(d.acked, p.Token)
 	}
 	d.look("after a publish")
-	_, _ = store.Collect(lease.Context(), d.key, lease.Token(), publish.CollectOptions{})
+	_, _ = store.Collect(lease.Context(), d.key, lease.Token(), publish.CollectOptions{Grace: publish.NoGrace})
 	d.look("after a collection")
 	_ = lease.Release(ctx)
 }
@@ -129,7 +129,7 @@ func (d *drill) end() {
 	last := d.look("in the end")
 	lease := lock(d.t, d.server, d.key)
 	dropHistory(d.t, d.server.Client(), d.key, lease.Fence())
-	must(publish.New(d.server.Client(), d.bucket).Collect(d.t.Context(), d.key, lease.Token(), publish.CollectOptions{}))
+	must(publish.New(d.server.Client(), d.bucket).Collect(d.t.Context(), d.key, lease.Token(), publish.CollectOptions{Grace: publish.NoGrace}))
 	err := d.bucket.List(d.t.Context(), "", func(path string, _ int64, _ time.Time) error {
 		if path != last.Object {
 			d.violate("%s was not collected", path)

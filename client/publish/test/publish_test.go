@@ -94,7 +94,7 @@ func TestLateWorker(t *testing.T) {
 			if len(before) != 2 {
 				t.Errorf("the bucket has %v", before)
 			}
-			dry, err := store.Collect(t.Context(), key, b.Token(), publish.CollectOptions{Dry: true})
+			dry, err := store.Collect(t.Context(), key, b.Token(), publish.CollectOptions{Grace: publish.NoGrace, Dry: true})
 			if err != nil || len(dry.Deleted) != 1 || !slices.Equal(paths(t, bucket, name+"/"), before) {
 				t.Errorf("a dry collection: %+v, %v", dry, err)
 			}
@@ -102,14 +102,14 @@ func TestLateWorker(t *testing.T) {
 			if err != nil || len(young.Deleted) != 0 || len(young.Kept) != 2 {
 				t.Errorf("within the grace: %+v, %v", young, err)
 			}
-			done, err := store.Collect(t.Context(), key, b.Token(), publish.CollectOptions{})
+			done, err := store.Collect(t.Context(), key, b.Token(), publish.CollectOptions{Grace: publish.NoGrace})
 			if err != nil || !slices.Equal(done.Deleted, dry.Deleted) || len(done.Kept) != 1 || len(paths(t, bucket, name+"/")) != 1 {
 				t.Errorf("collected: %+v, %v", done, err)
 			}
 			if got := read(); got != "B" {
 				t.Errorf("readers see %q", got)
 			}
-			_, err = store.Collect(t.Context(), key, a.Token(), publish.CollectOptions{})
+			_, err = store.Collect(t.Context(), key, a.Token(), publish.CollectOptions{Grace: publish.NoGrace})
 			if !errors.As(err, &stale) {
 				t.Errorf("A's collection is %v", err)
 			}
@@ -149,7 +149,7 @@ func TestSameHolder(t *testing.T) {
 	var during *publish.Collection
 	uploading := &between{Bucket: bucket, after: func() {
 		var err error
-		if during, err = store.Collect(t.Context(), "report", lease.Token(), publish.CollectOptions{}); err != nil {
+		if during, err = store.Collect(t.Context(), "report", lease.Token(), publish.CollectOptions{Grace: publish.NoGrace}); err != nil {
 			t.Error(err)
 		}
 	}}
@@ -222,7 +222,7 @@ func TestStoppedCollection(t *testing.T) {
 	dropHistory(t, server.Client(), "report", lease.Fence())
 	bucket.failing = true
 	second := must(store.Pointer(t.Context(), "report"))
-	if _, err := store.Collect(t.Context(), "report", lease.Token(), publish.CollectOptions{}); !errors.Is(err, errStuck) {
+	if _, err := store.Collect(t.Context(), "report", lease.Token(), publish.CollectOptions{Grace: publish.NoGrace}); !errors.Is(err, errStuck) {
 		t.Fatal(err)
 	}
 	// One that stays for good keeps no other from being deleted.
@@ -233,11 +233,11 @@ func TestStoppedCollection(t *testing.T) {
 	}
 	dropHistory(t, server.Client(), "report", lease.Fence())
 	bucket.only = second.Object
-	if some, err := store.Collect(t.Context(), "report", lease.Token(), publish.CollectOptions{}); !errors.Is(err, errStuck) || len(some.Deleted) != 2 || len(some.Kept) != 2 {
+	if some, err := store.Collect(t.Context(), "report", lease.Token(), publish.CollectOptions{Grace: publish.NoGrace}); !errors.Is(err, errStuck) || len(some.Deleted) != 2 || len(some.Kept) != 2 {
 		t.Fatalf("%+v, %v", some, err)
 	}
 	bucket.failing = false
-	done, err := store.Collect(t.Context(), "report", lease.Token(), publish.CollectOptions{})
+	done, err := store.Collect(t.Context(), "report", lease.Token(), publish.CollectOptions{Grace: publish.NoGrace})
 	if err != nil || len(done.Deleted) != 1 || len(paths(t, bucket, "")) != 1 {
 		t.Errorf("%+v, %v", done, err)
 	}
@@ -271,7 +271,7 @@ func TestLongKeys(t *testing.T) {
 			}
 		}
 		dropHistory(t, server.Client(), key, lease.Fence())
-		done, err := store.Collect(t.Context(), key, lease.Token(), publish.CollectOptions{})
+		done, err := store.Collect(t.Context(), key, lease.Token(), publish.CollectOptions{Grace: publish.NoGrace})
 		if err != nil || len(done.Deleted) != 1 || len(done.Kept) != 1 {
 			t.Errorf("%.20s: %+v, %v", key, done, err)
 		}
@@ -393,7 +393,7 @@ func TestTouchUnknown(t *testing.T) {
 	if _, err := publish.New(c, bucket).Publish(t.Context(), "report", lease.Token(), strings.NewReader("x"), ""); !errors.As(err, &away) {
 		t.Errorf("publish ends with %v", err)
 	}
-	if _, err := publish.New(c, bucket).Collect(t.Context(), "report", lease.Token(), publish.CollectOptions{}); !errors.As(err, &away) {
+	if _, err := publish.New(c, bucket).Collect(t.Context(), "report", lease.Token(), publish.CollectOptions{Grace: publish.NoGrace}); !errors.As(err, &away) {
 		t.Errorf("collect ends with %v", err)
 	}
 }
@@ -428,7 +428,7 @@ func TestKeys(t *testing.T) {
 		}
 		deleted := 0
 		for _, key := range keys {
-			done, err := store.Collect(t.Context(), key, lock(t, server, prefix).Token(), publish.CollectOptions{})
+			done, err := store.Collect(t.Context(), key, lock(t, server, prefix).Token(), publish.CollectOptions{Grace: publish.NoGrace})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -534,11 +534,11 @@ func TestManyUploads(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	same, err := store.Collect(t.Context(), "often", lease.Token(), publish.CollectOptions{})
+	same, err := store.Collect(t.Context(), "often", lease.Token(), publish.CollectOptions{Grace: publish.NoGrace})
 	if err != nil || len(same.Deleted) != 255-keptVersions || len(same.Kept) != 45+keptVersions {
 		t.Errorf("under the same token %d of 300 went, %v", len(same.Deleted), err)
 	}
-	next, err := store.Collect(t.Context(), "often", lock(t, server, "often").Token(), publish.CollectOptions{})
+	next, err := store.Collect(t.Context(), "often", lock(t, server, "often").Token(), publish.CollectOptions{Grace: publish.NoGrace})
 	if err != nil || len(next.Deleted) != 44 || len(next.Kept) != 1+keptVersions {
 		t.Errorf("under the next %+v, %v", next, err)
 	}
@@ -605,3 +605,23 @@ var errRead = errors.New("read fails")
 type failing struct{}
 
 func (failing) Read([]byte) (int, error) { return 0, errRead }
+
+// If this fails, a collection with default options deletes a file that a recent backup names.
+func TestDefaultGrace(t *testing.T) {
+	server, root := clienttest.New(t), t.TempDir()
+	c, ctx := server.Client(), t.Context()
+	store, lease := publish.New(c, publish.Dir(root)), lock(t, server, "k")
+	first := must(store.Publish(ctx, "k", lease.Token(), strings.NewReader("1"), ""))
+	second := must(store.Publish(ctx, "k", lease.Token(), strings.NewReader("2"), ""))
+	must(c.Erase(ctx, "k"))
+	must(c.Delete(ctx, "_uploads/k")) // without the ledger, only the times of the files count
+	token := lock(t, server, "k").Token()
+	for _, step := range []struct{ days, deleted int }{{1, 0}, {29, 0}, {31, 1}} {
+		replaced := time.Now().AddDate(0, 0, -step.days)
+		must(0, os.Chtimes(filepath.Join(root, first.Object), time.Time{}, replaced.Add(-time.Hour)))
+		must(0, os.Chtimes(filepath.Join(root, second.Object), time.Time{}, replaced))
+		if done := must(store.Collect(ctx, "k", token, publish.CollectOptions{})); len(done.Deleted) != step.deleted {
+			t.Errorf("after %d days, the collection did %+v", step.days, done)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package publish_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -125,7 +126,7 @@ func (w *world) step(s *site) {
 
 func (w *world) collect(s *site, prefix string) {
 	w.work(s, prefix, func(store *publish.Store, token uint64) error {
-		_, err := store.Collect(w.t.Context(), strings.TrimPrefix(folder, prefix), token, publish.CollectOptions{Grace: s.grace})
+		_, err := store.Collect(w.t.Context(), strings.TrimPrefix(folder, prefix), token, publish.CollectOptions{Grace: cmp.Or(s.grace, publish.NoGrace)})
 		return err
 	})
 }

@@ -61,7 +61,7 @@ func (s *shelf) publish() *publish.Pointer {
 func (s *shelf) dropHistory() { dropHistory(s.t, s.c, s.key, s.lease.Fence()) }
 
 func (s *shelf) collect(c *client.Client) {
-	must(publish.New(c, s.bucket).Collect(s.t.Context(), s.key, s.lease.Token(), publish.CollectOptions{}))
+	must(publish.New(c, s.bucket).Collect(s.t.Context(), s.key, s.lease.Token(), publish.CollectOptions{Grace: publish.NoGrace}))
 }
 
 func (s *shelf) has(p *publish.Pointer) bool {
@@ -110,7 +110,7 @@ func TestCollectAboveThePrefix(t *testing.T) {
 	below := publish.New(c, publish.Dir(filepath.Join(root, "production")))
 	must(below.Publish(ctx, "daily", lock(t, server, "daily").Token(), strings.NewReader("x"), ""))
 	key := "production/daily"
-	done := must(publish.New(c, publish.Dir(root)).Collect(ctx, key, lock(t, server, key).Token(), publish.CollectOptions{}))
+	done := must(publish.New(c, publish.Dir(root)).Collect(ctx, key, lock(t, server, key).Token(), publish.CollectOptions{Grace: publish.NoGrace}))
 	if len(done.Deleted) > 0 || len(done.Kept) != 1 {
 		t.Errorf("gc did %+v", done)
 	}
@@ -170,7 +170,7 @@ func TestCollectOldNames(t *testing.T) {
 	if s.collect(s.c); !s.has(&old[1]) {
 		t.Error("an upload of unknown origin was deleted")
 	}
-	must(publish.New(s.c, s.bucket).Collect(t.Context(), s.key, s.lease.Token(), publish.CollectOptions{Adopt: true}))
+	must(publish.New(s.c, s.bucket).Collect(t.Context(), s.key, s.lease.Token(), publish.CollectOptions{Grace: publish.NoGrace, Adopt: true}))
 	if !s.has(&old[0]) || s.has(&old[1]) {
 		t.Errorf("the named upload is kept: %v, the other one: %v", s.has(&old[0]), s.has(&old[1]))
 	}
@@ -185,7 +185,7 @@ func TestCollectByLedger(t *testing.T) {
 	must(0, s.bucket.Create(ctx, old.Object, 0, strings.NewReader("")))
 	must(s.c.Put(ctx, "_uploads/report", fmt.Appendf(nil, `{"marks":[{"upload":%q,"state":"published"}]}`, path.Base(old.Object))))
 	must(copied.Client().Restore(ctx, backUp(t, s.c)))
-	done := must(publish.New(copied.Client(), s.bucket).Collect(ctx, s.key, lock(t, copied, s.key).Token(), publish.CollectOptions{}))
+	done := must(publish.New(copied.Client(), s.bucket).Collect(ctx, s.key, lock(t, copied, s.key).Token(), publish.CollectOptions{Grace: publish.NoGrace}))
 	if len(done.Foreign) != 3 {
 		t.Errorf("the copy did %+v", done)
 	}

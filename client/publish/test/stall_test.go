@@ -78,7 +78,7 @@ func TestSilentBucket(t *testing.T) {
 					file.Close()
 				}
 				dropHistory(t, c, "k", lease.Fence())
-				_, collected := store.Collect(ctx, "k", lease.Token(), publish.CollectOptions{})
+				_, collected := store.Collect(ctx, "k", lease.Token(), publish.CollectOptions{Grace: publish.NoGrace})
 				want := publish.ErrStalled
 				if silent == "nowhere" {
 					want = nil

@@ -68,7 +68,7 @@ func (h *Handlers) GetFencedResource(w http.ResponseWriter, c *call.Call) error 
 	if err != nil {
 		return err
 	}
-	call.SendOK(w, &wire.Fenced{Fenced: state.NeedsToken(key), Read: read})
+	call.SendOK(w, &wire.Fenced{Fenced: state.NeedsToken(key), Required: state.RequiresToken(key), Read: read})
 	return nil
 }
 

@@ -71,7 +71,6 @@ type globalFlags struct {
 	Endpoints  []string       // addr, taken apart
 	Token      uint64         // fenceToken as a number, 0 for none
 	emptyToken string         // the flag or variable that gave an empty token, if one did
-	hasReason  bool           // the user gave a --reason
 	running    *cobra.Command // nil until the flags are complete
 	Command    string         // such as "fencekv locks list"
 	Session    string         // where the chosen context keeps the secret of a sign-in; empty without a context
@@ -112,6 +111,7 @@ func (a *App) CompleteFlags(cmd *cobra.Command) (err error) {
 		_ = data.Value.Set(a.ExpandHome(data.Value.String())) // a string takes any value
 	}
 	splitLists(cmd)
+	outer := *a
 	if err := selectContext(a, cmd); err != nil {
 		return err
 	}
@@ -141,17 +141,15 @@ func (a *App) CompleteFlags(cmd *cobra.Command) (err error) {
 	if f.Endpoints, err = ParseEndpoints(a.Given(cmd, "addr", EnvAddr), f.Tls); err != nil {
 		return fmt.Errorf("--addr (or %s): %w", EnvAddr, err)
 	}
+	dropForeignLock(a, &outer, cmd)
 	if f.Token, err = parseToken(a.Given(cmd, "fence-token", EnvFenceToken)); err != nil {
 		return fmt.Errorf("--fence-token (or %s): %w", EnvFenceToken, err)
 	}
 	f.emptyToken = findEmptyToken(a, cmd)
-	if reason := cmd.Flag("reason"); reason != nil {
-		f.hasReason = reason.Value.String() != ""
-	}
 	return nil
 }
 
-// parseToken parses a fencing token. An empty text means no token, which is 0.
+// parseToken parses a fencing token. It returns 0 for an empty text, see CheckEmptyToken.
 func parseToken(text string) (uint64, error) {
 	if text == "" {
 		return 0, nil

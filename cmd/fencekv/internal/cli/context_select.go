@@ -107,9 +107,6 @@ func selectContext(a *App, cmd *cobra.Command) error {
 		a.Flags.production = name
 		a.Environ = append(slices.Clip(a.Environ), envContextAgreed+"="+name)
 	}
-	if outer := a.Env(EnvAddr); outer != "" && outer != c.Addr {
-		unsetVariables(a, EnvFenceToken, EnvLock) // they belong to another cluster
-	}
 	a.Flags.Session = SessionPath(a, name, c)
 	if HasSession(a) {
 		c.AuthTokenFile = a.Flags.Session

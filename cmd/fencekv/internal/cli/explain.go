@@ -81,6 +81,8 @@ func (a *App) Explain(err error) int {
 			e.advice = a.sentCredential(e.advice)
 		case r.Code == wire.CodeForbidden:
 			e.clarifyRights()
+		case r.Code == wire.CodeTokenRequired && subject != "" && a.Flags.has("wait") && !isOn(a.Flags.running, "no-lock"):
+			e.advice = a.Flags.adviseLock(subject)
 		case r.Code == wire.CodeStaleOwner && subject != "": // without --resource, the reader needs a right on the whole store
 			filter := "--late"
 			if hasType[noWriteError](err) {
@@ -125,7 +127,7 @@ func exitCodeOf(err error) int {
 		return wire.ExitServer
 	case hasType[*client.NoKeysError](err), errors.Is(err, ErrNotFound):
 		return wire.ExitNotFound
-	case hasType[*uncoveredError](err), hasType[*noTokenError](err):
+	case hasType[unfencedError](err):
 		return wire.ExitStaleOwner // the same as if the store had refused the token
 	}
 	return wire.ExitUsage

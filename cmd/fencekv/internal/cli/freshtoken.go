@@ -1,20 +1,28 @@
 package cli
 
 import (
-	"errors"
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // A command without a token takes a fresh one, which the store never refuses as late. That is right for a
-// person at a terminal. But a script gets there too, when its acquire has failed and its variable is
-// empty. Earlier releases accept that, so this file warns of it, and lets scripts forbid it.
+// person at a terminal. This file refuses it wherever something shows that the write was meant to be fenced.
+
+// unfencedError refuses a write that has no token that fits. Its second line names the way through.
+type unfencedError string
+
+func (e unfencedError) Error() string { return string(e) }
+
+const (
+	withoutToken = "env -u " + EnvFenceToken
+	withoutLock  = withoutToken + " -u " + EnvLock
+)
 
 // findEmptyToken returns the name of the flag or variable that gives an empty token, or "".
 func findEmptyToken(a *App, cmd *cobra.Command) string {
@@ -30,70 +38,88 @@ func findEmptyToken(a *App, cmd *cobra.Command) string {
 	return ""
 }
 
-// emptyTokenReason returns the reason for a lock that is taken because the token is empty. It returns "" if
-// there is another cause, or if the user has given a reason.
-func (f *globalFlags) emptyTokenReason() string {
-	if f.emptyToken == "" || f.hasReason {
-		return ""
+// CheckEmptyToken refuses an empty token, which is what a script has after its acquire has failed.
+func (a *App) CheckEmptyToken() error {
+	if a.Flags.emptyToken == "" {
+		return nil
 	}
-	return fmt.Sprintf("%s took the lock because %s was empty", f.Command, f.emptyToken)
+	way := "begin the command with " + withoutToken
+	if _, isSet := a.LookupEnv(EnvFenceToken); a.Flags.emptyToken != EnvFenceToken {
+		way = "leave the flag out" + term.Mark(isSet, ", and "+way)
+	}
+	return unfencedError(a.Flags.emptyToken + " is empty. Nothing was changed\n" +
+		"Check that the script has got its lock. To write without a token, " + way + ".")
 }
 
-// warningOfLock returns the warning for a command that takes the lock of resource, or "" if it needs none.
-func (a *App) warningOfLock(resource string) string {
-	return a.warningOfEmpty("this command takes the lock of "+resource+" itself") + a.warningOfCover("this command", resource)
-}
-
-// warningOfEmpty returns a warning that names the effect of an empty token, or "" if the token isn't empty.
-func (a *App) warningOfEmpty(effect string) string {
-	source := a.Flags.emptyToken
-	if source == "" {
-		return ""
-	}
-	guarded := `--fence-token "${T:?}"`
-	if source == EnvFenceToken {
-		guarded = EnvFenceToken + `="${T:?}"`
-	}
-	return fmt.Sprintf("%s is empty, so %s, and may overwrite a newer holder's work\n"+
-		"in a script, write %s, which fails if T is empty\n", source, effect, guarded)
-}
-
-// warningOfCover returns a warning if the command runs under a lock that covers resource, and so seems to
-// be fenced. Otherwise it returns "". Taker names what takes a fresh token.
-func (a *App) warningOfCover(taker, resource string) string {
+// CheckLock refuses a write to resource unless the command's token and the fencekv lock around it fit that.
+// Every command that writes with a token calls it first.
+func (a *App) CheckLock(resource string) error {
 	lock := a.Env(EnvLock)
-	if lock == "" || !fsm.Covers(lock, resource) {
-		return ""
+	if a.Flags.Token == 0 {
+		if isOn(a.Flags.running, "dry-run") {
+			return nil
+		}
+		if err := a.CheckEmptyToken(); err != nil || !overlaps(lock, resource) {
+			return err
+		}
+		return unfencedError(fmt.Sprintf("this command runs under the lock %q, but has no token for %s. Nothing was changed\n"+
+			"Pass %s on to it. To write even after that lock is lost, begin the command with %s.",
+			lock, term.Printable(resource), EnvFenceToken, withoutLock))
 	}
-	return fmt.Sprintf("%s takes a fresh token for %s instead of using that of the lock %q, so it can write even after that lock is lost\n", taker, resource, lock)
+	// The store would refuse this too, but it doesn't always know the name of the lock.
+	inherited := lock != "" && a.Env(EnvFenceToken) == wire.FormatNumber(a.Flags.Token)
+	if inherited && !fsm.Covers(lock, resource) {
+		return unfencedError(fmt.Sprintf("the lock %q does not cover %s\n"+
+			"Lock %s instead. Or use a transaction that lists your token and checks a key of your lock: see fencekv txn --help.\n"+
+			"After %s the write is not fenced: it succeeds even after your lock is lost.",
+			lock, term.Printable(resource), term.Printable(wire.LocksFor(resource)), withoutToken))
+	}
+	return nil
 }
 
-// WarnOfTTL runs a put with a TTL. It warns if the user may have meant to write under another token.
-func (a *App) WarnOfTTL(key string, put func() error) error {
-	return a.warnAround(a.warningOfEmpty("--ttl takes a fresh token for "+key)+a.warningOfCover("--ttl", key), put)
+// overlaps reports whether a lock, which may be empty, has keys in common with resource.
+func overlaps(lock, resource string) bool {
+	return lock != "" && (fsm.Covers(lock, resource) || fsm.Covers(resource, lock))
 }
 
-// warnAround runs write with a warning, which may be empty. With -o json, programs read a refusal from
-// stderr. So there the warning comes last, and only if the store has not refused.
-func (a *App) warnAround(warning string, write func() error) error {
-	if a.Flags.Output != AsJSON {
-		a.ShowWarnings(warning)
-		return write()
+// CheckTTL is CheckLock for a put with a TTL, which always takes a fresh token.
+func (a *App) CheckTTL(ctx context.Context, c *Caller, key string) error {
+	if err := a.CheckEmptyToken(); err != nil {
+		return err
 	}
-	err := write()
-	if !isRefusal(err) {
-		a.ShowWarnings(warning)
+	lock := a.Env(EnvLock)
+	isCovered := overlaps(lock, key)
+	if lock == "" && a.Flags.Token != 0 { // the script has exported a token, and only the fence tells of its lock
+		found, err := c.fencing(ctx, key)
+		if err != nil {
+			return err
+		}
+		isCovered = found.Fenced
 	}
-	return err
+	if !isCovered {
+		return nil
+	}
+	return unfencedError(fmt.Sprintf("--ttl takes a fresh token for %s, so it could write after your lock is lost. Nothing was changed\n"+
+		"Leave out --ttl, or give the lock a --lease-key, which ends with it. To write as a new holder, begin the command with %s.",
+		term.Printable(key), withoutLock))
 }
 
-// isRefusal reports whether err is a refusal that -o json prints, or has printed, as JSON.
-func isRefusal(err error) bool {
-	if status, printed := errors.AsType[ExitStatus](err); printed {
-		outdated, _ := wire.Lookup(wire.CodeRevisionMismatch)
-		return int(status) == outdated.Exit
+// CheckRequired refuses a command without a token if fencekv locks require covers key. It is for commands that
+// have work to do before the store could refuse them.
+func (a *App) CheckRequired(ctx context.Context, c *Caller, key string) error {
+	if a.Flags.Token != 0 {
+		return nil
 	}
-	return refusalIn(err) != nil && !hasType[*client.UnknownError](err)
+	found, err := c.fencing(ctx, key)
+	if err != nil || !found.Required {
+		return err
+	}
+	return unfencedError(term.Printable(key) + " requires a token. Nothing was changed\n" + a.Flags.adviseLock(key))
+}
+
+// adviseLock says how the running command gets a token for key.
+func (f *globalFlags) adviseLock(key string) string {
+	return "Give the token of your lock with --fence-token, or begin the command with:\n  " + f.Suggest("lock", key) + " --"
 }
 
 // DefineNoLock defines --no-lock for a command that can't write without a token, and that has --wait.
@@ -107,13 +133,6 @@ func (a *App) CheckNoLock(cmd *cobra.Command) error {
 	if a.Flags.Token != 0 || !isOn(cmd, "no-lock") {
 		return nil
 	}
-	return &noTokenError{a.Flags.emptyToken}
-}
-
-// noTokenError refuses a command that has no token, and may not take one.
-type noTokenError struct{ emptySource string }
-
-func (e *noTokenError) Error() string {
-	return "--no-lock needs a token" + term.Mark(e.emptySource != "", ", and "+e.emptySource+" is empty") +
-		". Nothing was changed\nRun the command under fencekv lock, or give the token of your lock with --fence-token."
+	return unfencedError("--no-lock needs a token. Nothing was changed\n" +
+		"Run the command under fencekv lock, or give the token of your lock with --fence-token.")
 }

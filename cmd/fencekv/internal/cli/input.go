@@ -2,8 +2,11 @@ package cli
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"os"
+
+	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/internal/text/textfile"
@@ -35,9 +38,17 @@ func OpenInput(a *App, path, label string) (r io.Reader, done func(), err error)
 	return r, func() { hide(); file.Close() }, nil
 }
 
-// WarnOfEmptyInput says that a key has got an empty file. A command can't see that the program before a pipe
-// has failed, and scripts may store empty values on purpose.
-func WarnOfEmptyInput(a *App, path, key string) {
-	Notef(a, "fencekv: warning: %s is empty, and so is %s now\nIf the program that should have written it has failed, see the earlier versions: %s\n",
-		term.Printable(InputName(path)), term.Printable(key), a.Flags.Suggest("history", key))
+// DefineAllowEmpty defines the flag that lets a command store empty input.
+func DefineAllowEmpty(cmd *cobra.Command) {
+	cmd.Flags().Bool("allow-empty", false, "accept an empty file or empty standard input")
+}
+
+// RefuseEmptyInput returns the refusal of an empty file, or nil with the flag of DefineAllowEmpty. A command
+// can't see that the program before a pipe has failed.
+func RefuseEmptyInput(cmd *cobra.Command, path string) error {
+	if isOn(cmd, "allow-empty") {
+		return nil
+	}
+	return fmt.Errorf("%s is empty. Nothing was changed\nCheck the program that should have written it. If it is rightly empty, add --allow-empty.",
+		term.Printable(InputName(path)))
 }

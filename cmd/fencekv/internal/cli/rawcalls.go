@@ -36,21 +36,10 @@ func (c *Caller) TxnFromFile(ctx context.Context, cmd *cobra.Command, body []byt
 	return decode[wire.Committed](c.Do(ctx, op))
 }
 
-// releaseWithReason releases a lease that is no longer renewed. Only the command line has to explain a
-// lock that its user did not ask for.
-func (c *Caller) releaseWithReason(ctx context.Context, lease *client.Lease, reason string) error {
-	body, err := json.Marshal(wire.Release{LeaseID: lease.Granted().LeaseID})
-	if err != nil {
-		return fmt.Errorf("encode request: %w", err)
-	}
-	_, err = c.Do(ctx, client.Call{
-		Method: http.MethodPost, Path: wire.RouteRelease + wire.KeyPath(lease.Resource()), Body: body, WithRequestID: true,
-		Header: http.Header{"Content-Type": {wire.TypeJSON}, wire.HeaderReason: {reason}},
-	})
-	if client.CodeOf(err) == wire.CodeInvalidRequest { // a node before 0.9.0
-		return lease.Release(ctx)
-	}
-	return err
+// fencing is IsFenced with the reason. Only the command line takes locks that its user did not ask for.
+func (c *Caller) fencing(ctx context.Context, key string) (*wire.Fenced, error) {
+	defer c.Progress.ShowIfIdle(WaitingForCluster)()
+	return decode[wire.Fenced](c.Do(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteFenced + wire.KeyPath(key)}))
 }
 
 // Hello asks the node at endpoint for its identity. Hello and Join speak the protocol between nodes.

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/calltrace"
 )
@@ -95,7 +93,7 @@ func (f *WriteFlags) Condition() client.Condition {
 type KeyWrite func(context.Context, *Caller, []client.WriteOption) (*client.Written, error)
 
 // Write makes a put or delete of key and prints the result. If the key is fenced and the user gave
-// no token, it takes the lock of the key for the duration of the write.
+// no token, it takes the lock of the key for the duration of the write, unless a token is required.
 func (a *App) Write(cmd *cobra.Command, key, bodyArg string, f *WriteFlags, write KeyWrite) error {
 	if err := a.CheckLock(key); err != nil {
 		return err
@@ -109,7 +107,7 @@ func (a *App) Write(cmd *cobra.Command, key, bodyArg string, f *WriteFlags, writ
 	if err != nil {
 		return err
 	}
-	if err := f.runBefore(cmd.Context(), c); err != nil {
+	if err := f.RunBefore(cmd.Context(), c); err != nil {
 		return err
 	}
 	var w *client.Written
@@ -156,7 +154,8 @@ func (a *App) Write(cmd *cobra.Command, key, bodyArg string, f *WriteFlags, writ
 	})
 }
 
-func (f *WriteFlags) runBefore(ctx context.Context, c *Caller) error {
+// RunBefore runs Before. Its failure says nothing about earlier tries of a repeated request.
+func (f *WriteFlags) RunBefore(ctx context.Context, c *Caller) error {
 	if f.Before == nil {
 		return nil
 	}
@@ -169,7 +168,8 @@ func (f *WriteFlags) runBefore(ctx context.Context, c *Caller) error {
 }
 
 // writeWithoutToken calls send, under the lock of key if the key is fenced. It asks first, because
-// operators alert on refused writes.
+// operators alert on refused writes. A key that requires a token gets the write as it is, and the store
+// refuses that.
 func (a *App) writeWithoutToken(ctx context.Context, c *Caller, key string, f *WriteFlags, send func(*client.Lease) error) (err error) {
 	sent := false
 	defer func() {
@@ -177,19 +177,22 @@ func (a *App) writeWithoutToken(ctx context.Context, c *Caller, key string, f *W
 			err = &unsentError{err, f.RequestID}
 		}
 	}()
-	done := c.Progress.ShowIfIdle(WaitingForCluster)
-	fenced, err := c.IsFenced(ctx, key)
-	done()
+	found, err := c.fencing(ctx, key)
 	if err != nil {
 		return err
 	}
-	if !fenced {
-		if err = send(nil); !hasType[*Refusal](err) || client.CodeOf(err) != wire.CodeTokenRequired {
-			sent = true
-			return err
+	if !found.Fenced || found.Required {
+		refusal := send(nil)
+		sent = true
+		if found.Required || !hasType[*Refusal](refusal) || client.CodeOf(refusal) != wire.CodeTokenRequired {
+			return refusal
 		}
-		// Somebody has locked the key since. An ID from --request-id is still unused, because the
-		// store does not record this refusal.
+		// Somebody has locked the key since, or required a token. An ID from --request-id is still unused,
+		// because the store does not record this refusal.
+		if found, err = c.fencing(ctx, key); err != nil || found.Required {
+			return refusal
+		}
+		sent = false
 	}
 	return a.locked(ctx, c, key, f.Wait, f.Reason, func(lease *client.Lease) error {
 		sent = true
@@ -206,19 +209,11 @@ type unsentError struct {
 
 func (e *unsentError) Unwrap() error { return e.error }
 
-// locked takes the lock of key, runs work and releases the lock. It warns if the user may have meant to
-// write under another token.
+// locked takes the lock of key, runs work and releases the lock.
 func (a *App) locked(ctx context.Context, c *Caller, key string, wait time.Duration, reason string, work func(*client.Lease) error) error {
-	return a.warnAround(a.warningOfLock(key), func() error { return a.holdLock(ctx, c, key, wait, reason, work) })
-}
-
-func (a *App) holdLock(ctx context.Context, c *Caller, key string, wait time.Duration, reason string, work func(*client.Lease) error) error {
 	ttl := max(a.Flags.Timeout+5*time.Second, client.MinTTL)
-	ownReason := a.Flags.emptyTokenReason()
-	renewing, stopRenewing := context.WithCancel(ctx)
-	defer stopRenewing()
-	lease, err := c.Lock(Shown(renewing, wire.RouteAcquire+wire.KeyPath(key), ""), key, client.LockOptions{
-		Holder: DefaultHolder(a), TTL: ttl, Wait: wait, Reason: cmp.Or(ownReason, reason),
+	lease, err := c.Lock(Shown(ctx, wire.RouteAcquire+wire.KeyPath(key), ""), key, client.LockOptions{
+		Holder: DefaultHolder(a), TTL: ttl, Wait: wait, Reason: reason,
 	})
 	if err != nil {
 		return &lockError{fmt.Errorf("take the lock of %s: %w", key, err)}
@@ -226,14 +221,7 @@ func (a *App) holdLock(ctx context.Context, c *Caller, key string, wait time.Dur
 	err = work(lease)
 	release := Shown(context.WithoutCancel(ctx), wire.RouteRelease+wire.KeyPath(key), "")
 	defer a.Progress.Show("releasing the lock " + key)()
-	var failed error
-	if ownReason == "" {
-		failed = lease.Release(release)
-	} else { // the store forgets the reason of an acquire that had to wait, so the release repeats it
-		stopRenewing()
-		failed = c.releaseWithReason(release, lease, ownReason)
-	}
-	if failed != nil && !LeaseOver(failed) {
+	if failed := lease.Release(release); failed != nil && !LeaseOver(failed) {
 		Notef(a, "fencekv: the lock of %s was not released, and expires in %s: %v\n", key, ttl, failed)
 	}
 	return err
@@ -255,26 +243,4 @@ type leaseKey struct{}
 func LeaseOf(ctx context.Context) (lease *client.Lease, taken bool) {
 	lease, taken = ctx.Value(leaseKey{}).(*client.Lease)
 	return lease, taken
-}
-
-// uncoveredError refuses a write under the token of a lock that does not cover the key.
-type uncoveredError struct{ lock, resource string }
-
-func (e *uncoveredError) Error() string {
-	return fmt.Sprintf("the lock %q does not cover %s\n"+
-		"Lock %s instead. Or use a transaction that lists your token and checks a key of your lock: see fencekv txn --help.\n"+
-		"With --fence-token '' the write is not fenced: it succeeds even after your lock is lost.",
-		e.lock, term.Printable(e.resource), term.Printable(wire.LocksFor(e.resource)))
-}
-
-// CheckLock refuses a write to resource if the command runs under fencekv lock, and that lock does
-// not cover resource. The store would also refuse it, but only checkLock knows the name of the lock
-// and can say it in the error.
-func (a *App) CheckLock(resource string) error {
-	lock := a.Env(EnvLock)
-	inherited := lock != "" && a.Env(EnvFenceToken) == wire.FormatNumber(a.Flags.Token)
-	if inherited && !fsm.Covers(lock, resource) {
-		return &uncoveredError{lock, resource}
-	}
-	return nil
 }

@@ -22,8 +22,8 @@ func DeleteCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete KEY  |  delete --prefix PREFIX/",
 		Short: "Delete a key, or all keys under a prefix",
-		Long: `Delete a key. Like put, it needs a token if the key is fenced, or else takes the
-key's lock itself. The history of a deleted key is kept for a day.
+		Long: `Delete a key. It treats tokens and locks like put. The history of a deleted key
+is kept for a day.
 
 With --prefix, delete says how many keys there are and asks first. A script must
 pass --yes. It takes the lock of the prefix, and deletes up to 4,000 keys in

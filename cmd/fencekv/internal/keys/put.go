@@ -3,8 +3,10 @@ package keys
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,9 +18,11 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/sops"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/text/document"
+	"github.com/fencekv/fencekv/internal/text/shell"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -39,12 +43,13 @@ standard input with -.
 
 A fenced key needs the token of a lock that covers it. Inside fencekv lock, put
 uses the token of that lock. You can also give one with --fence-token. Without
-any, put takes the key's lock for the duration of the write, or refuses with
---no-lock. An empty token counts as none, and gets a warning.
+any, put takes the key's lock for the duration of the write. It refuses with
+--no-lock, after fencekv locks require, and if the token is empty.
 ` + help.Details + `
 A file that ends in .json, .yaml or .yml is stored with the matching content
-type, unless you give --content-type. Empty input is stored with a warning,
-because the program that should have written it may have failed.
+type, unless you give --content-type. Empty input is refused, because the
+program that should have written it may have failed. For an empty value, give
+'' as the argument, or add --allow-empty.
 
 A key keeps its type if the text fits. See docs/configure/files.md.`,
 		Example: `  fencekv put app/web/rps 100
@@ -55,7 +60,9 @@ A key keeps its type if the text fits. See docs/configure/files.md.`,
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a), cli.CompleteFiles),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			data, curl, err := value(a, args[1])
-			if err != nil {
+			if errors.Is(err, fs.ErrNotExist) {
+				return adviseLiteral(a, args[0], args[1])
+			} else if err != nil {
 				return err
 			}
 			if strings.HasPrefix(args[1], "@") && !cmd.Flags().Changed("content-type") {
@@ -65,19 +72,20 @@ A key keeps its type if the text fits. See docs/configure/files.md.`,
 				path := strings.TrimPrefix(args[1], "@")
 				warning := warnOfEncrypted(a, args[0], path, data, contentType)
 				defer func() {
-					if err == nil && len(data) == 0 {
-						cli.WarnOfEmptyInput(a, path, args[0])
-					} else if err == nil {
+					if err == nil {
 						cli.NoteLines(a, warning)
 					} else {
 						cli.NoteCauses(a, warning)
 					}
 				}()
-			}
-			if curl != "" {
 				read := data
 				if data, err = cleanValue(args[0], args[1], read, cmd.Flags().Changed("content-type")); err != nil {
 					return err
+				}
+				if len(data) == 0 {
+					if err := cli.RefuseEmptyInput(cmd, path); err != nil {
+						return err
+					}
 				}
 				if !bytes.Equal(data, read) {
 					curl = "" // the file has other bytes
@@ -96,6 +104,7 @@ A key keeps its type if the text fits. See docs/configure/files.md.`,
 	}
 	f.Define(cmd)
 	ttl = defineTTL(cmd)
+	cli.DefineAllowEmpty(cmd)
 	cmd.Flags().StringVar(&contentType, "content-type", "", "content `type` to store with the value")
 	cmd.Flags().BoolVar(&ifAbsent, "if-absent", false, "write only if the key does not exist")
 	cmd.MarkFlagsMutuallyExclusive("if-absent", "if-revision")
@@ -141,6 +150,12 @@ func value(a *cli.App, arg string) (data []byte, curl string, err error) {
 		return data, arg, err
 	}
 	return []byte(arg), "", nil
+}
+
+// adviseLiteral explains that arg names no file. It may be a text such as @daily, which not even -- protects.
+func adviseLiteral(a *cli.App, key, arg string) error {
+	return fmt.Errorf("read value: %s: no such file or directory\nCheck the path. To store this text itself, send it on standard input:\n  printf %%s %s | %s",
+		term.Printable(arg[1:]), shell.Word(arg), a.Flags.Repeat([]string{key, "-"}, nil))
 }
 
 // warnOfEncrypted returns a warning if SOPS has encrypted the file whose data is about to be stored.

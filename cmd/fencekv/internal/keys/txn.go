@@ -85,8 +85,11 @@ func txnBody(a *cli.App, path string) ([]byte, error) {
 	if err := json.Unmarshal(text, &body); err != nil || body == nil {
 		return nil, fmt.Errorf("%s must be a JSON object", name)
 	}
-	if _, given := body["tokens"]; given || a.Flags.Token == 0 {
+	if _, given := body["tokens"]; given {
 		return text, nil
+	}
+	if a.Flags.Token == 0 {
+		return text, a.CheckEmptyToken()
 	}
 	var ops []wire.TxnOp
 	_ = json.Unmarshal(body["ops"], &ops) // the store explains what is wrong with them

@@ -82,6 +82,14 @@ stale_owner, and its upload stays unused until fencekv gc deletes it.`,
 				return err
 			}
 			defer remove()
+			if _, err := file.ReadAt(make([]byte, 1), 0); errors.Is(err, io.EOF) {
+				if err := cli.RefuseEmptyInput(cmd, args[0]); err != nil {
+					return err
+				}
+			}
+			if err := a.CheckRequired(cmd.Context(), c, args[1]); err != nil {
+				return cli.AsRefusal(err)
+			}
 			var p *publish.Pointer
 			err = a.WithToken(cmd.Context(), c, args[1], f.wait, "", func(ctx context.Context, token uint64) (err error) {
 				defer a.Progress.Show("publishing " + args[1])()
@@ -91,14 +99,12 @@ stale_owner, and its upload stays unused until fencekv gc deletes it.`,
 			if err != nil {
 				return cli.AsRefusal(err)
 			}
-			if p.Size == 0 {
-				cli.WarnOfEmptyInput(a, args[0], args[1])
-			}
 			return showPointer(a, p)
 		},
 	}
 	f.define(cmd, true)
 	cli.DefineNoLock(cmd)
+	cli.DefineAllowEmpty(cmd)
 	cmd.Flags().StringVar(&contentType, "content-type", "", "`type` of the content, kept in the pointer")
 	return cmd
 }
@@ -200,9 +206,6 @@ still are. The exit code is then that of the first failure.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if o.Grace < 0 {
-				return fmt.Errorf("--grace %s must not be negative", o.Grace)
-			}
 			if err := a.CheckLock(args[0]); err != nil {
 				return err
 			}
@@ -238,7 +241,11 @@ still are. The exit code is then that of the first failure.`,
 		},
 	}
 	f.define(cmd, true)
-	cmd.Flags().DurationVar(&o.Grace, "grace", time.Hour, "keep files for this long after they were uploaded or replaced")
+	cmd.Flags().Func("grace", "keep files for this `time` after they were uploaded or replaced, so that backups still find theirs (default 30d)", func(text string) error {
+		grace, err := cli.ParseDays(text)
+		o.Grace = cmp.Or(grace, publish.NoGrace)
+		return err
+	})
 	cmd.Flags().BoolVar(&o.Adopt, "adopt", false, "also delete the uploads of other clusters; only if those are gone")
 	cmd.Flags().BoolVar(&o.Dry, "dry-run", false, "only show what would be deleted")
 	return cmd

@@ -7,7 +7,7 @@ import (
 
 var (
 	// commandStart matches a program at the beginning of a line, or after the words that introduce it.
-	commandStart = regexp.MustCompile(`(?:^|: |\bSee )((?:fencekv|chmod|chown) )`)
+	commandStart = regexp.MustCompile(`(?:^|: |\bSee )((?:fencekv|chmod|chown|printf) )`)
 	// shellWord matches a word as package shell quotes it.
 	shellWord = regexp.MustCompile(`(?:"\$\(printf (?:'[^']*'|\\')+\)"|'[^']*'|"[^"]*"|\\.|[^ '"\\])+`)
 )
