@@ -45,10 +45,7 @@ func (c *Client) NewGate(prefixes []string, r *Reporter) *Gate {
 // and its Follow yields the last Tree again when the program is no canary any more.
 func (g *Gate) WithCanaries() *Gate { return &Gate{client: g.client, query: g.query, marks: true} }
 
-var (
-	errOutdated = errors.New("the keys have changed each time before the store could say whether they may be used")
-	errNoStages = errors.New("the node is too old for rollouts in stages")
-)
+var errOutdated = errors.New("the keys have changed each time before the store could say whether they may be used")
 
 // Read returns the keys of read as your program may use them. It calls read again if they are outdated.
 func (g *Gate) Read(ctx context.Context, read func(context.Context) (*Tree, error)) (t *Tree, err error) {
@@ -85,8 +82,6 @@ func (g *Gate) ask(ctx context.Context, t, known *Tree) (*Tree, error) {
 	}
 	a, err := send[wire.Admission](ctx, g.client, op)
 	switch {
-	case errors.Is(err, errNoStages):
-		return t, nil
 	case err != nil:
 		return nil, err
 	case a.Outdated:

@@ -180,27 +180,6 @@ func TestSmallCallPassesUpload(t *testing.T) {
 	})
 }
 
-// If this fails, a program can't follow its configuration at a node of 0.6.0.
-func TestConfigAtNodeWhoseLinksLackIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var overLink atomic.Int64
-		links := &network{nodes: map[string]node{"n1": func(*http.Request) (*http.Response, error) {
-			overLink.Add(1)
-			return problem(wire.CodeRouteNotFound, wire.Facts{}), nil
-		}}}
-		c := (&network{nodes: map[string]node{"n1": script("ok")}}).newClient(t)
-		c.DialLinks(func(string) (net.Conn, error) { return acceptLink(t, links.serveLink), nil })
-		for range 2 {
-			if _, err := c.Do(t.Context(), client.Call{Method: http.MethodGet, Path: wire.RouteConfig}); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if got := overLink.Load(); got != 1 {
-			t.Errorf("%d requests over the link, want 1", got)
-		}
-	})
-}
-
 // If this fails, a change that keeps a node busy for seconds makes its fleet send every report again, to other nodes.
 func TestReportWaitsForBusyNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -52,9 +52,6 @@ func (c *Client) sendOverLink(ctx context.Context, w *ways.Way, op *Call, token 
 		if err != nil {
 			return nil, err
 		}
-		if op.Path == wire.RouteConfig && conn.LacksConfig.Load() {
-			return nil, links.ErrUseHTTP
-		}
 		call := c.newLinkCall(w, conn, sent, deadline)
 		if op.traffic.Follows() && op.Wait == 0 {
 			call.LastDeadline = earlier(sent.Add(DefaultTimeout), op.deadline)

@@ -196,7 +196,7 @@ func (c *Client) tryLogin(ctx context.Context, op *Call, endpoint nodes.Target) 
 		c.login.fetched = ""
 	}
 	if t, ok := errors.AsType[*fault.Error](err); ok && len(token) > largeToken && (t.Sent || t.Final) {
-		t.Err = fmt.Errorf("%w (the login token has %d bytes, which proxies and older nodes may refuse)", t.Err, len(token))
+		t.Err = fmt.Errorf("%w (the login token has %d bytes, which proxies may refuse)", t.Err, len(token))
 	}
 	if err != nil {
 		return loginFailure(a, err)
@@ -222,9 +222,6 @@ func loginFailure(a *Answer, err error) (*Answer, error) {
 	}
 	refusal := *p
 	refusal.Outcome, refusal.Detail = wire.NotApplied, "the login failed: "+p.Detail
-	if p.Code == wire.CodeRouteNotFound {
-		refusal.Detail = "the node is too old for a login with a token. Use a secret, or upgrade the cluster"
-	}
 	return &Answer{Status: a.Status, Header: http.Header{"Retry-After": a.Header["Retry-After"]}, Sent: a.Sent, endpoint: a.endpoint}, typedError(&refusal)
 }
 

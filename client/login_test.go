@@ -32,7 +32,6 @@ func TestOutcomeWhenLoginFails(t *testing.T) {
 		text    string
 	}{
 		"refused":           {wire.NotApplied, wire.CodeUnauthenticated, false, "login failed"},
-		"old node":          {wire.NotApplied, wire.CodeRouteNotFound, false, "too old"},
 		"busy behind proxy": {wire.NotApplied, wire.CodeNoLeader, false, "login failed"},
 		"first copy":        {wire.Unknown, wire.CodeUnauthenticated, true, ""},
 	} {

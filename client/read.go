@@ -208,7 +208,7 @@ func (c *Client) pages(ctx context.Context, prefix string, options []ReadOption,
 			if page.AgeMs == nil { // not a stale read
 				next = append(next, AsOf(page.StoreRevision))
 			}
-			if grown || asTree && page.tree == nil { // the pages of an older node are short unless it gets a limit
+			if grown {
 				next = append(next, Limit(wire.MaxPage))
 			}
 			op = newList(prefix, next)

@@ -249,10 +249,6 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint nodes.Target, t
 		return nil, &fault.Error{Err: errors.New("read response: it is damaged"), Sent: true}
 	}
 	err = c.checkAnswer(op, a, endpoint)
-	if call != nil && op.Path == wire.RouteConfig && CodeOf(err) == wire.CodeRouteNotFound {
-		call.Conn.LacksConfig.Store(true)
-		return c.receive(ctx, op, endpoint, token, sent, deadline, nil, links.ErrUseHTTP)
-	}
 	if call != nil && isCutOff(err) && time.Since(call.Conn.Opened) >= minLinkAge && (op.traffic == traffic.Ordinary || len(c.nodes.All()) == 1) {
 		call.way.DropLink(call.Conn) // a load balancer can choose another node only for a new link
 	}
@@ -313,9 +309,6 @@ func (c *Client) checkAnswer(op *Call, a *Answer, endpoint nodes.Target) error {
 	err := problemIn(a)
 	if op.isUnchanged(a) {
 		err = nil
-	}
-	if op.Path == wire.RouteAdmission && CodeOf(err) == wire.CodeRouteNotFound {
-		err = errNoStages // they need all nodes to be newer, so don't wait for another one
 	}
 	// A node that cannot serve the call may be wrong about the leader, or belong to another cluster.
 	if op.Endpoint == "" && a.Status < http.StatusInternalServerError && a.Status != http.StatusTooManyRequests && !c.isLastingFault(a, err) {

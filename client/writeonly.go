@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 
@@ -13,8 +12,7 @@ import (
 const writeOnlyKeysPerCall = 4_000
 
 // WriteOnly returns those of keys that a schema marks as writeOnly. Don't show or log their values. The
-// keys need not exist, and you need the right to read or write them, but none on their schemas. Older
-// nodes know no such keys.
+// keys need not exist, and you need the right to read or write them, but none on their schemas.
 func (c *Client) WriteOnly(ctx context.Context, keys []string) (map[string]bool, error) {
 	found := map[string]bool{}
 	keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return strings.HasPrefix(key, "_") }) // they have no schema
@@ -25,9 +23,6 @@ func (c *Client) WriteOnly(ctx context.Context, keys []string) (map[string]bool,
 		}
 		op.WithRequestID = false
 		answer, _, err := doJSON[wire.WriteOnly](ctx, c, op)
-		if p, ok := errors.AsType[*Problem](err); ok && p.Code == wire.CodeRouteNotFound {
-			return found, nil
-		}
 		if err != nil {
 			return nil, err
 		}

@@ -106,8 +106,7 @@ func (s *Store) Collect(ctx context.Context, key string, token uint64, o Collect
 // survey lists the uploads of key, and decides about each.
 func (s *Store) survey(ctx context.Context, key string, token uint64, recorded bool, o CollectOptions) ([]upload, error) {
 	// The search comes last. Whatever was published before the token was enforced, or before its mark
-	// was read, is then in the state that it searches. It also explains best that a right is missing,
-	// or that the node is too old.
+	// was read, is then in the state that it searches. It also explains best that a right is missing.
 	origin, originErr := s.lineage(ctx)
 	l, err := s.amendedLedger(ctx, key, recorded)
 	if err != nil && client.CodeOf(err) != wire.CodeForbidden {

@@ -49,8 +49,6 @@ func (s *Store) referenced(ctx context.Context, text string) (ids map[string]boo
 		return ids, nil
 	case refused && problem.Code == wire.CodeForbidden:
 		problem.Detail = "nothing was deleted, because any key may name a file: " + problem.Detail
-	case refused && problem.Field == "mentions":
-		problem.Detail = "nothing was deleted, because this node is too old to find the keys that name a file. Upgrade it first"
 	}
 	return nil, fmt.Errorf("publish: find the keys that name a file: %w", err)
 }

@@ -32,7 +32,7 @@ func putMany(t testing.TB, c *client.Client, hundreds int) {
 	}
 }
 
-// If this fails, List and All return something else in the compact form than in JSON, which older nodes send.
+// If this fails, List and All return something else in the compact form than in JSON.
 func TestListInBothForms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		admin, web := wire.NewSecret(), wire.NewSecret()

@@ -18,7 +18,7 @@ import (
 )
 
 // If this fails, Tree returns something else in the compact form than in JSON, mixes two states of the
-// store, doesn't work with older nodes, or needs many round trips.
+// store, or needs many round trips.
 func TestTreeInBothForms(t *testing.T) { synctest.Test(t, treeInBothForms) }
 
 func treeInBothForms(t *testing.T) {
@@ -60,7 +60,7 @@ func treeInBothForms(t *testing.T) {
 		name   string
 		accept bool
 		pages  int64
-	}{{"compact", true, 2}, {"older node", false, 4}} {
+	}{{"compact", true, 2}, {"JSON", false, 4}} {
 		put("app/zürich", []byte(way.name), "text/plain")
 		var pages atomic.Int64
 		forward := server.Nodes[0].Proxy()

@@ -74,8 +74,6 @@ func (l *lane) wakeOne() {
 type Conn struct {
 	Store  string // ID of the node's store; empty if the node names none
 	Opened time.Time
-	// LacksConfig notes that the node is older than 0.7.0, and serves configuration only over plain HTTP.
-	LacksConfig atomic.Bool
 
 	frames   *link.Conn
 	maxQuiet int         // value of quiet at which the link counts as broken

@@ -123,12 +123,6 @@ class Admission {
       { lane: "wait", attemptMs: POLL_ATTEMPT_MS, deadline: new Deadline(3 * POLL_ATTEMPT_MS) };
     const query = { ...this.#query, revision, ...wait };
     const request = { method: "GET", path: "/v1/admission", query, storeId, signal, ...patience };
-    try {
-      const kind = { reads: true, optional: true, traffic: PATIENT };
-      return jsonOf(await this.#nodes.send({ ...request, ...kind }));
-    } catch (/** @type {any} */ error) {
-      if (error?.code !== "route_not_found") throw error;
-      return { keys: [], revision, held: [] }; // a cluster with such a node has no stages
-    }
+    return jsonOf(await this.#nodes.send({ ...request, reads: true, traffic: PATIENT }));
   }
 }

@@ -75,9 +75,7 @@ export class Login {
       return secret;
     } catch (error) {
       const { problem, cause } = failureOf(endpoint.url, error);
-      const detail = problem.code === "route_not_found"
-        ? "The node is too old for a login with a token.\nUse a secret, or upgrade the cluster."
-        : `The login failed: ${problem.detail}`;
+      const detail = `The login failed: ${problem.detail}`;
       throw errorOf({ ...problem, detail, outcome: "not_applied" }, { cause });
     }
   }

@@ -118,7 +118,6 @@ export class Nodes {
   // - inDoubt: an earlier one with its ID may have taken effect, or still may
   // - newId: nobody else knows its ID
   // - reads: it changes nothing, so its outcome is never in doubt
-  // - optional: if one node lacks its route, no other needs to be asked
   // - lists: parameters that are repeated for each of their values
   // - lane: whose connections it uses, see files.js
   // - traffic: its kind, see traffic.js
@@ -142,7 +141,6 @@ export class Nodes {
         state = { ...FIRST_ATTEMPT, inDoubt: state.inDoubt, queued: true };
         continue;
       } catch (/** @type {any} */ error) {
-        if (request.optional && error.code === "route_not_found") throw error;
         const lookupMs = Math.min(attemptMs, until(deadline)) / 4;
         next = await this.#afterFailure(state, request, endpoint, error, lookupMs);
       }

@@ -85,7 +85,6 @@ class Call:
     wait_until: float | None = None  # for an acquire; each try asks for the rest of the wait
     login_token: str = field(default="", repr=False)  # replaces the secret in a login
     lane: Lane = Lane.CALL
-    optional: bool = False  # if one node lacks the route, no other needs to be asked
     kind: Kind = Kind.ORDINARY
     copy: Copy | None = None  # if a Hedge sends it
 

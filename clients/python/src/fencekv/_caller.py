@@ -102,8 +102,6 @@ class Caller:
             except Failure as last:
                 if acquires and os.getpid() != pid:
                     continue
-                if call.optional and last.code == "route_not_found":
-                    raise final_error(last) from None
                 if last.retry or last.lasting:
                     endpoint = self.nodes.switch_from(endpoint, last)
                 endpoints = self.nodes.endpoints

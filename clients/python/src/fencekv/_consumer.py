@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from . import _cancel, _exit, _log
 from ._call import Call, Kind
 from ._caller import Caller, backoff
-from ._errors import Error, RefusedError
+from ._errors import Error
 from ._files import Lane
 from ._follow import Follower
 from ._jobs import in_new_thread
@@ -230,16 +230,10 @@ class _Admission:
     def _ask(self, tree: Tree, held: list[int]) -> View | None:
         query: dict[str, object] = {**self._query, "revision": tree.revision}
         call = Call("GET", "/v1/admission", query, {"Fence-Store": tree.store_id or None})
-        call.optional = True
         if held:
             query.update(held=",".join(map(str, held)), wait=f"{_POLL}s")
             call.lane = Lane.WAIT
-        try:
-            answer = (self._patient if held else self._caller).run(call).json()
-        except RefusedError as error:
-            if error.code != "route_not_found":
-                raise
-            return View(tree, [])  # a cluster with such a node has no stages
+        answer = (self._patient if held else self._caller).run(call).json()
         if answer.get("outdated"):
             return None
         entries = dict(tree) | {item["key"]: parse_entry(item) for item in answer["keys"]}

@@ -99,9 +99,6 @@ class Login:
         try:
             answer = send(call, endpoint, deadline)
         except Failure as failure:
-            if failure.code == "route_not_found":
-                why = "the node is too old for a login with a token"
-                raise Failure(endpoint, why, retry=False, received=False, lasting=True) from None
             failure.received = failure.proxied = False
             raise
         secret, lasts = str(answer.json()["secret"]), answer.json()["remainingMs"] / 1000

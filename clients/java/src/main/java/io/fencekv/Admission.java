@@ -75,7 +75,7 @@ final class Admission {
 
   private Optional<View> ask(Tree tree, List<?> held) {
     Position position = tree.position();
-    Call call = new Call("GET", "admission", prefix).optional().query("prefix", prefix)
+    Call call = new Call("GET", "admission", prefix).query("prefix", prefix)
         .query("consumer", consumer).query("revision", position.revision())
         .header("Fence-Store", position.storeId());
     Caller asker = caller;
@@ -84,15 +84,7 @@ final class Admission {
           .query("wait", POLL + "ms");
       asker = Caller.withTryTimeout(caller.nodes(), POLL + caller.tryTimeout());
     }
-    Json answer;
-    try {
-      answer = asker.run(call).json();
-    } catch (RefusedException e) {
-      if (!"route_not_found".equals(e.code())) {
-        throw e;
-      }
-      return Optional.of(new View(tree, List.of())); // a cluster with such a node has no stages
-    }
+    Json answer = asker.run(call).json();
     var reached = new Position(position.storeId(), answer.number("revision"));
     return answer.is("outdated") ? Optional.empty() : Optional.of(
         new View(tree.after(new Event(reached, answer.objects("keys"))), answer.list("held")));

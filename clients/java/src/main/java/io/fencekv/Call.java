@@ -21,7 +21,6 @@ final class Call {
   private byte[] value = new byte[0];
   private Request request;
   private LongSupplier restOfWait;
-  private boolean optional;
   private boolean conditional;
 
   /** The store records a write under its scope. That also completes a route that ends in "/". */
@@ -113,18 +112,8 @@ final class Call {
     return header("Prefer", rest == null ? null : "respond-async, wait=5" + confirm);
   }
 
-  /** Says that if one node lacks the route, no other needs to be asked. */
-  Call optional() {
-    optional = true;
-    return this;
-  }
-
   boolean isStatus() {
     return "status".equals(route);
-  }
-
-  boolean isOptional() {
-    return optional;
   }
 
   boolean isUnchanged(Head response) {

@@ -87,9 +87,6 @@ record Caller(Nodes nodes, long timeout) {
         }
         state = new Retries.State(state.ownId(), state.inDoubt(), true, Retries.Round.FIRST);
       } catch (Failure last) {
-        if (call.isOptional() && "route_not_found".equals(last.code())) {
-          throw last.toException();
-        }
         Retries.Decision decision =
             Retries.decide(state, call, endpoint, last, routes().endpoints(), Backoff.jitter());
         endpoint = routes().switchFrom(endpoint, last);
