@@ -15,8 +15,6 @@ const (
 	protocolHTTP  = "fencekv-http-1"
 
 	protocolPipeline = "fencekv-raft-pipeline-1"
-
-	protocolRaftWithoutPulses = "fencekv-raft-1" // of releases before 0.4.0
 )
 
 // Then the dialer says which cluster it belongs to, and the acceptor answers with one byte. Nothing

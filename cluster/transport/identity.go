@@ -67,7 +67,7 @@ func tlsConfig(cfg *Config) (*tls.Config, error) {
 		MinVersion:             tls.VersionTLS13,
 		GetCertificate:         func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return present() },
 		GetClientCertificate:   func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return present() },
-		NextProtos:             []string{protocolRaft, protocolRaftWithoutPulses, protocolCalls, protocolHTTP, protocolPipeline},
+		NextProtos:             []string{protocolRaft, protocolCalls, protocolHTTP, protocolPipeline},
 		SessionTicketsDisabled: true,
 
 		// Identify replaces the usual checks, on both sides.

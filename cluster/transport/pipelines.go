@@ -9,7 +9,7 @@ import (
 )
 
 // DialPipeline opens a connection on which a leader sends entries without waiting for responses. It is closed when ctx
-// ends, when the port closes, and if it stays silent while waits returns true. Releases before 0.4.0 refuse it.
+// ends, when the port closes, and if it stays silent while waits returns true.
 func (p *Port) DialPipeline(ctx context.Context, id raft.ServerID, at raft.ServerAddress, waits func() bool) (net.Conn, error) {
 	conn, err := p.dialGuarded(ctx, protocolPipeline, target{id, at}, answerLimit, pulsed(waits))
 	if err != nil {

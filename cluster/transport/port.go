@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -353,9 +352,7 @@ func (p *Port) dial(ctx context.Context, protocol, address string, want raft.Ser
 // dialHandshake does the dialer's part of the handshake.
 func (p *Port) dialHandshake(conn net.Conn, protocol string, want raft.ServerID) (*tls.Conn, error) {
 	cfg := p.tls.Clone()
-	cfg.NextProtos = slices.DeleteFunc(slices.Clone(cfg.NextProtos), func(known string) bool {
-		return known != protocol && (protocol != protocolRaft || known != protocolRaftWithoutPulses)
-	})
+	cfg.NextProtos = []string{protocol}
 	cfg.VerifyConnection = func(s tls.ConnectionState) error {
 		id, err := Identify(s.PeerCertificates, p.cfg.Issued())
 		if err == nil && id != want {

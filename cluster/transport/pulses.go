@@ -30,12 +30,10 @@ const (
 // call, and then reads the answer.
 type dialedStream struct {
 	net.Conn
-	port   *Port
-	to     target
-	limit  time.Duration // to connect
-	pulses bool          // the acceptor sends them; otherwise Raft's deadlines apply
+	port  *Port
+	to    target
+	limit time.Duration // to connect
 
-	deadline time.Time   // Raft's
 	answered time.Time   // when the last answer began to arrive; zero before the first
 	calling  atomic.Bool // a call was begun, and its answer has not
 	sent     int         // bytes of that call
@@ -50,23 +48,16 @@ func (s *dialedStream) connect() error {
 	if err != nil {
 		return err
 	}
-	if s.pulses = conn.(quickConn).agreed() == protocolRaft; s.pulses {
-		conn = s.port.guard(conn, protocolRaft, s.to, s.limit, pulsed(s.calling.Load))
-	}
+	conn = s.port.guard(conn, protocolRaft, s.to, s.limit, pulsed(s.calling.Load))
 	if !s.port.track(conn) {
 		return errors.Join(net.ErrClosed, conn.Close())
 	}
 	s.Conn = conn
-	return s.SetDeadline(s.deadline)
+	return nil
 }
 
-// SetDeadline implements net.Conn.
-func (s *dialedStream) SetDeadline(t time.Time) error {
-	if s.deadline = t; s.pulses {
-		return nil
-	}
-	return s.Conn.SetDeadline(t)
-}
+// SetDeadline implements net.Conn. It ignores Raft's deadline.
+func (*dialedStream) SetDeadline(time.Time) error { return nil }
 
 // Write implements net.Conn.
 func (s *dialedStream) Write(b []byte) (int, error) {
@@ -135,7 +126,7 @@ type acceptedStream struct {
 	*memberConn
 	port  *Port
 	limit time.Duration
-	timer *time.Timer // of the next pulse; nil if the dialer knows none
+	timer *time.Timer // of the next pulse
 
 	mu        sync.Mutex  // held to write
 	receiving atomic.Bool // a call has begun to arrive and is not answered yet
@@ -143,11 +134,9 @@ type acceptedStream struct {
 
 func newAcceptedStream(conn *memberConn, port *Port, limit time.Duration) *acceptedStream {
 	s := &acceptedStream{memberConn: conn, port: port, limit: limit}
-	if conn.agreed() == protocolRaft {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.timer = time.AfterFunc(pulseEvery, s.sendPulse)
-	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.timer = time.AfterFunc(pulseEvery, s.sendPulse)
 	return s
 }
 
@@ -175,7 +164,7 @@ func (s *acceptedStream) Read(b []byte) (int, error) {
 	if err != nil {
 		_ = s.Close() // Raft reads again after an error, and would wait again
 		s.port.noteHangUp(s.id)
-	} else if !s.receiving.Swap(true) && s.timer != nil {
+	} else if !s.receiving.Swap(true) {
 		s.timer.Reset(pulseEvery)
 	}
 	return n, err

@@ -25,8 +25,7 @@ type streamPair struct {
 	pulses atomic.Int64 // that a has heard
 }
 
-// newStreamPair returns a pair in which the machine old, if any, speaks the protocol without pulses.
-func newStreamPair(t *testing.T, old string) *streamPair {
+func newStreamPair(t *testing.T) *streamPair {
 	p := &streamPair{Network: sim.NewNetwork(1, time.Millisecond, "a", "b")}
 	members := map[raft.ServerID]raft.ServerAddress{}
 	start := func(name string) (raft.ServerID, *raft.NetworkTransport) {
@@ -34,9 +33,6 @@ func newStreamPair(t *testing.T, old string) *streamPair {
 		port, err := transport.Listen(transport.Config{Listener: p.Listen(name, sim.PeerPort), Dial: p.Dial(t.Context(), name), Self: id, Key: key})
 		if err != nil {
 			t.Fatal(err)
-		}
-		if name == old {
-			port.ForgetPulses()
 		}
 		members[id] = raft.ServerAddress(port.Addr().String())
 		port.OnPulse(func(raft.ServerID) { p.pulses.Add(1) })
@@ -104,7 +100,7 @@ func TestDeadOrSlowStream(t *testing.T) {
 		for kind, send := range streamCalls {
 			t.Run(name+"/"+kind, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					p := newStreamPair(t, "")
+					p := newStreamPair(t)
 					if err := streamCalls["vote"](p); err != nil {
 						t.Fatal(err)
 					}
@@ -127,26 +123,11 @@ func TestCloseEndsCalls(t *testing.T) {
 		"waiting": func(p *streamPair) { p.takes.Store(int64(time.Minute)) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p, began := newStreamPair(t, ""), time.Now()
+			p, began := newStreamPair(t), time.Now()
 			fault(p)
 			time.AfterFunc(time.Second, func() { _ = p.a.Close() })
 			if err := streamCalls["vote"](p); err == nil || time.Since(began) > time.Second {
 				t.Errorf("%s: the call ended after %s with the error %v", name, time.Since(began), err)
-			}
-		})
-	}
-}
-
-// If this fails, a node of an earlier release takes a pulse for a response, or seems dead because it sends none.
-func TestStreamWithoutPulses(t *testing.T) {
-	for _, old := range []string{"", "a", "b"} {
-		synctest.Test(t, func(t *testing.T) {
-			p := newStreamPair(t, old)
-			p.takes.Store(int64(5 * time.Second))
-			for kind, send := range streamCalls {
-				if err := send(p); err != nil || (p.pulses.Load() > 0) != (old == "") {
-					t.Errorf("%s with the old machine %q: %d pulses, error %v", kind, old, p.pulses.Load(), err)
-				}
 			}
 		})
 	}

@@ -16,7 +16,7 @@ import (
 func (a *Announcer) announceThrough(member raftfix.Server) {
 	ctx, cancel := context.WithTimeout(a.Life.Ctx, roster.PresenceLimit)
 	defer cancel()
-	addresses := map[raftfix.ServerID]raftfix.ServerAddress{member.ID: member.Address} // older builds name no others
+	addresses := map[raftfix.ServerID]raftfix.ServerAddress{member.ID: member.Address} // if the call fails
 	response, err := a.Peers.Call(ctx, member, roster.MethodAddresses, nil)
 	if err == nil {
 		err = json.Unmarshal(response, &addresses)

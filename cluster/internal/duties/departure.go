@@ -2,7 +2,6 @@ package duties
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
@@ -14,7 +13,6 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/machine"
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/cluster/internal/roster"
-	"github.com/fencekv/fencekv/cluster/transport"
 )
 
 // presence says whether a node that wants to stop can count on another voter. The numbers are the
@@ -142,8 +140,7 @@ func (d *Departure) findCutOff(ctx context.Context, voters []raftfix.Server) (na
 	defer cancel()
 	for i, canLead := range roster.AskAll(voters, func(s raftfix.Server) bool {
 		reaches, err := d.Peers.AskNumber(ctx, s, roster.MethodReachRest)
-		_, isOlder := errors.AsType[*transport.RemoteError](err)
-		return reaches == 1 || isOlder
+		return err == nil && reaches == 1
 	}) {
 		if !canLead {
 			names = append(names, raftfix.NameOf(voters[i].ID))
@@ -156,28 +153,10 @@ func (d *Departure) ask(ctx context.Context, s raftfix.Server) presence {
 	ctx, cancel := context.WithTimeout(ctx, 4*d.unit())
 	defer cancel()
 	p, err := d.Peers.AskNumber(ctx, s, roster.MethodPresence)
-	if _, refused := errors.AsType[*transport.RemoteError](err); refused {
-		return d.askOlder(ctx, s)
-	}
 	if err != nil {
 		return silent
 	}
 	return presence(p)
-}
-
-// askOlder is ask for releases up to 0.9.0, which don't know MethodPresence. Such a voter counts if it
-// soon has all entries that this node has applied by now.
-func (d *Departure) askOlder(ctx context.Context, s raftfix.Server) presence {
-	own := d.Store.Head.Load().Index
-	for {
-		applied, err := d.Peers.AskNumber(ctx, s, roster.MethodApplied)
-		if err == nil && applied >= own {
-			return staying
-		}
-		if err != nil || !d.Life.Pause(d.unit()/10) {
-			return behind
-		}
-	}
 }
 
 func (d *Departure) unit() time.Duration { return max(d.Heartbeat, leastUnit) }

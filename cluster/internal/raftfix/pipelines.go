@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// reopenAfter is the least time between two pipelines to one member in a term. An earlier release refuses them all.
+// reopenAfter is the least time between two pipelines to one member in a term.
 const reopenAfter = time.Second
 
 // pipelines sends entries to the members as soon as they exist. Raft sends them only after its own sync, and after the

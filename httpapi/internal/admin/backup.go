@@ -32,13 +32,12 @@ type Backups struct {
 		Settings() fsm.Settings
 		BackupProtection() cluster.BackupProtection
 	}
-	Name       string // of the node
-	Access     *access.Checker
-	States     store.Reader
-	Answers    *answer.Sender
-	Gate       *admit.Gate
-	Log        hclog.Logger
-	oldBackups oldBackups
+	Name    string // of the node
+	Access  *access.Checker
+	States  store.Reader
+	Answers *answer.Sender
+	Gate    *admit.Gate
+	Log     hclog.Logger
 }
 
 // Backup sends the whole store, all at one revision.
@@ -52,10 +51,6 @@ func (h *Backups) Backup(w http.ResponseWriter, c *call.Call) error {
 		return err
 	}
 	download := downloadWriter{w, http.NewResponseController(w)}
-	to, err := h.oldBackups.check(download, c, state)
-	if err != nil {
-		return err
-	}
 	protection := h.Node.BackupProtection()
 	header := w.Header()
 	if len(protection.Recipients) > 0 {
@@ -74,7 +69,7 @@ func (h *Backups) Backup(w http.ResponseWriter, c *call.Call) error {
 		return nil
 	}
 	c.Reads.AddBackup(state)
-	_, err = protection.Write(to, state)
+	_, err = protection.Write(download, state)
 	if err == nil {
 		err = download.control.Flush()
 	}
