@@ -1,9 +1,6 @@
 package main
 
 import (
-	"bytes"
-	"context"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -12,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -145,31 +141,5 @@ func TestStageWithoutBakeRunsCheck(t *testing.T) {
 		if lines, err := os.ReadFile(runs); len(lines) != 4 {
 			t.Errorf("%d checks, want two for the bake and one for each later stage: %v", len(lines), err)
 		}
-	})
-}
-
-// unawareConn renames the rule in each record, so that the node ignores it as one of 0.7.0 does.
-type unawareConn struct{ net.Conn }
-
-func (c unawareConn) Write(p []byte) (int, error) {
-	return c.Conn.Write(bytes.ReplaceAll(p, []byte("allowsStops"), []byte("unknownRule")))
-}
-
-// If this fails, an older node lets a bad value pass, or nobody learns why it doesn't allow stops.
-func TestTargetWithNodeThatCountsStops(t *testing.T) {
-	inCompany(t, func(c *company) {
-		m := c.newMachine()
-		defer m.kill()
-		dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-			conn, err := m.dial(ctx, network, address)
-			return unawareConn{conn}, err
-		}
-		var out strings.Builder
-		args := []string{"apply", c.target("{a: stop, extra: 1}"), "--addr", c.store.Endpoints()[0]}
-		code := execute(c.t.Context(), &cli.App{Stdout: &out, Stderr: &out, Dial: dial}, args)
-		if code != wire.ExitRollout || !strings.Contains(out.String(), "runs fencekv 0.7.0") {
-			t.Errorf("exit code %d, want %d and the reason:\n%s", code, wire.ExitRollout, &out)
-		}
-		c.victimsAre("w1", "w1")
 	})
 }

@@ -3999,7 +3999,6 @@ components:
         stage: {$ref: '#/components/schemas/Stage'}
         unattended: {type: boolean, description: The leader continues it if its pipeline is gone.}
         obstacle: {type: string, description: "Why the leader won't do that, although `apply` has asked for it."}
-        olderNodes: {type: boolean, description: Some member is too old to continue it as the leader.}
         continuedBy: {type: string, description: The node that continues it now. The phase stays `stuck`.}
         endedByNode: {type: boolean, description: "Such a node has finished or undone it, and `endedBy` names that."}
 

@@ -175,9 +175,6 @@ type Rollout struct {
 	Unattended bool   `json:"unattended,omitempty"`
 	Obstacle   string `json:"obstacle,omitempty"`
 
-	// OlderNodes says that it is Unattended, but that some member is too old to continue it as the leader.
-	OlderNodes bool `json:"olderNodes,omitempty"`
-
 	ContinuedBy string `json:"continuedBy,omitempty"` // the node that continues it now. The phase stays stuck
 	EndedByNode bool   `json:"endedByNode,omitempty"` // such a node has finished or undone it, and EndedBy names that
 }

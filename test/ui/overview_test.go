@@ -5,7 +5,6 @@ package ui
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -23,18 +22,11 @@ func TestOverview(t *testing.T) {
 	t.Parallel()
 	n := harness.StartProtected(t, 1).Nodes[0]
 	awaitLevel2(t, n)
-	var broken atomic.Value // a path, or the release to imitate
+	var broken atomic.Value // a path
 	node := proxy.HTTP(n.URL)
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == broken.Load() {
 			w.WriteHeader(http.StatusBadGateway)
-			return
-		}
-		if r.URL.Path == wire.RouteRollouts && broken.Load() == "0.3.0" {
-			answer := httptest.NewRecorder()
-			node.ServeHTTP(answer, r)
-			maps.Copy(w.Header(), answer.Header())
-			fmt.Fprint(w, strings.Replace(answer.Body.String(), `"trees"`, `"other"`, 1))
 			return
 		}
 		node.ServeHTTP(w, r)
@@ -54,9 +46,6 @@ func TestOverview(t *testing.T) {
 		p.await(fmt.Sprintf(`document.querySelector('[data-key=%q] .badge').innerText == "Unknown"`, check))
 		p.see("Not everything could be checked")
 	}
-	broken.Store("0.3.0")
-	p.press("Refresh")
-	p.see("Unknown", "A node before 0.4.0")
 	broken.Store("")
 
 	dana := n.Client

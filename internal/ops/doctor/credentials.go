@@ -23,14 +23,7 @@ func checkCredentials(c *Check, f *facts) string {
 	if len(f.seen) == 0 {
 		return ""
 	}
-	// Older builds report none.
-	s := slices.MaxFunc(f.seen, func(a, b node) int {
-		return cmp.Or(cmp.Compare(a.Status.KnownLevel, b.Status.KnownLevel), cmp.Compare(a.Status.AppliedIndex, b.Status.AppliedIndex))
-	}).Status
-	if s.AccessControl && s.Expiring == nil {
-		c.add(Warn, "Check them with `fencekv access show NAME`.", "These builds don't report when secrets expire.")
-		f.needs(showAccess, wholeStore)
-	}
+	s := slices.MaxFunc(f.seen, func(a, b node) int { return cmp.Compare(a.Status.AppliedIndex, b.Status.AppliedIndex) }).Status
 	for _, e := range s.Expiring {
 		left, idle := e.Expires.Sub(f.now), max(0, f.now.Sub(e.LastUsed))
 		when, used := "expires in "+span(left), "No use is on record."

@@ -85,7 +85,6 @@ func TestChecks(t *testing.T) {
 		{"lag", Warn, "behind: 40", 1, func(n *node) { n.ready, n.Status.AppliedIndex = false, 10 }},
 		{"lag", Fail, "cut off", 1, func(n *node) { n.ready, n.Status.LeaderName = false, "" }},
 		{"lag", Warn, "cut off", 1, func(n *node) { n.ready, n.Status.LeaderName, n.Member = false, "", &wire.Member{Replica: true} }},
-		{"credentials", Warn, "don't report", 3, func(n *node) { n.Status.Expiring = nil }},
 		{"credentials", Warn, "No use is on record", 3, expiring(wire.Expiry{Expires: now.Add(day)})},
 		{"credentials", Warn, "web expires in 9 days", 3, expiring(wire.Expiry{Expires: now.Add(9 * day), LastUsed: now})},
 		{"credentials", Fail, "access secret", 3, expiring(wire.Expiry{Expires: now.Add(2 * day), LastUsed: now})},

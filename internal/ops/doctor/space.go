@@ -10,12 +10,6 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// Typical sizes, for nodes that only report counts.
-const (
-	typicalFenceBytes  = 680
-	typicalWaiterBytes = 1400
-)
-
 const fenceLifetime = "Each name that was locked has a fence. It stays for 10 minutes after a release, for a day after an expiry or revoke, and while a key exists under it."
 
 // storePart is one kind of contents that counts towards --max-size.
@@ -38,12 +32,8 @@ func checkSize(c *Check, f *facts) string {
 	}
 	result := failIf(used > 0.95)
 	c.add(result, "", "%s", text)
-	sizes, about := s.Sizes, ""
-	if sizes == nil {
-		sizes, about = estimateSizes(s.Counts), "about "
-	}
-	for _, part := range partsOf(s.Counts, sizes) {
-		c.add(result, "", part.finding, about+size(part.bytes))
+	for _, part := range partsOf(s.Counts, cmp.Or(s.Sizes, &wire.Sizes{})) {
+		c.add(result, "", part.finding, size(part.bytes))
 		if part.bytes < s.Counts.Bytes/5 { // too small to be worth the work
 			continue
 		}
@@ -79,22 +69,6 @@ func partsOf(counts wire.Counts, sizes *wire.Sizes) []storePart {
 	}}
 	slices.SortStableFunc(parts, func(a, b storePart) int { return cmp.Compare(b.bytes, a.bytes) })
 	return slices.DeleteFunc(parts, func(p storePart) bool { return p.bytes == 0 })
-}
-
-// estimateSizes divides the size that a node before 0.9.0 reports. Retained values count as keys.
-func estimateSizes(counts wire.Counts) *wire.Sizes {
-	var sizes wire.Sizes
-	sizes.Fences = min(counts.Fences*typicalFenceBytes, counts.Bytes)
-	sizes.Waiters = min(counts.Waiters*typicalWaiterBytes, counts.Bytes-sizes.Fences)
-	switch rest := counts.Bytes - sizes.Fences - sizes.Waiters; {
-	case counts.Keys+counts.Tombstones > 0:
-		sizes.Keys = rest
-	case counts.Waiters > 0:
-		sizes.Waiters += rest
-	default:
-		sizes.Fences += rest
-	}
-	return &sizes
 }
 
 // quotas are the limits of a policy. Each has different contents, and so needs different advice.

@@ -53,26 +53,6 @@ func TestSpaceAdviceFitsContents(t *testing.T) {
 			[]string{"Waiters: 120 with 32 MiB.", "`fencekv locks ls`"},
 			[]string{deleteThem},
 		},
-		"fences at an old node": {
-			"size", filled(wire.Counts{Fences: 40_000}, nil),
-			[]string{"Fences: 40000 with about 32 MiB.", listFences},
-			[]string{deleteThem},
-		},
-		"fences and keys at an old node": {
-			"size", filled(wire.Counts{Keys: 5, Fences: 20_000}, nil),
-			[]string{"Fences: 20000 with about 12 MiB.", listFences, deleteThem},
-			nil,
-		},
-		"keys at an old node": {
-			"size", filled(wire.Counts{Keys: 900, Fences: 5}, nil),
-			[]string{"Keys: 900 with about 31 MiB.", deleteThem, shorten},
-			[]string{listFences},
-		},
-		"deleted keys at an old node": {
-			"size", filled(wire.Counts{Tombstones: 900, Fences: 5}, nil),
-			[]string{shorten},
-			[]string{listFences},
-		},
 		"quota of bytes": {"quotas", quota("prefix_bytes"), []string{deleteThem, shorten}, nil},
 		"quota of keys":  {"quotas", quota("prefix_keys"), []string{deleteThem}, []string{shorten}},
 		"quota of locks": {

@@ -9,7 +9,6 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/history"
 	"github.com/fencekv/fencekv/internal/state/rollouts/records"
-	release "github.com/fencekv/fencekv/internal/version"
 )
 
 // The leader continues a stuck rollout whose record has settings. This file says when it may, and who does so now.
@@ -124,15 +123,5 @@ func (r *Live) describeUnattended(w *wire.Rollout, s *fsm.State, now time.Time) 
 	default:
 		w.Obstacle = r.findObstacle(s, w.Prefix, now)
 		w.Unattended = w.Obstacle == ""
-		w.OlderNodes = w.Unattended && hasOlderNodes(s)
 	}
-}
-
-func hasOlderNodes(s *fsm.State) bool {
-	for m := range s.Members() {
-		if m.HasRun() && release.IsBefore(release.OfNode(m.Build, m.Format), "0.11") {
-			return true
-		}
-	}
-	return false
 }

@@ -47,7 +47,7 @@ func (d *decision) assess() (finding, Failure) {
 // assessStage is for a stage with a size. It puts the consumers that the stage lacks into the record.
 func (d *decision) assessStage() (finding, Failure) {
 	n, st := d.Status.Stages, d.Record.Stages
-	if n.Untested { // nodes before 0.10.0 say it only here
+	if n.Untested {
 		return pending, Untested
 	}
 	if n.NoCanary > 0 && !slices.Contains(st.Sizes, wire.StageEach) {

@@ -7,15 +7,7 @@ func (d *decision) assessSurvivors() finding {
 	if c == nil {
 		return reached
 	}
-	switch all := Survivors(d.Status); {
-	case all != nil:
-		c.noteSurvivors(all)
-	case c.hasCandidates(): // a node of 0.7.0 has answered. It begins the bake again if one of them ends
-		c.noteSurvivors(c.listed)
-	default:
-		c.noteSurvivors(nil)
-		d.canaries++
-	}
+	c.noteSurvivors(Survivors(d.Status))
 	c.noteProgress(d.Status, d.canaries)
 	d.notePassed()
 	if d.unsaved && !c.hasCandidates() { // the nodes need that only once a service has no process left

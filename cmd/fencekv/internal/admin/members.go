@@ -14,7 +14,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/version"
 )
 
 func MembersCommand(a *cli.App) *cobra.Command {
@@ -121,7 +120,7 @@ func membersSheet(c *wire.Cluster) term.Sheet {
 		Optional: []string{"server ID", "build"},
 	}
 	for _, m := range c.Members {
-		s.Rows = append(s.Rows, []string{m.Name, role(m), m.HTTPAddress, m.RaftAddress, version.OfNode(m.Build, m.KnownLevel), m.ServerID})
+		s.Rows = append(s.Rows, []string{m.Name, role(m), m.HTTPAddress, m.RaftAddress, m.Build, m.ServerID})
 	}
 	return s
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/ops/survey"
-	"github.com/fencekv/fencekv/internal/version"
 )
 
 func StatusCommand(a *cli.App) *cobra.Command {
@@ -138,7 +137,7 @@ func statusSheet(nodes []*survey.Node, states []wire.Status) term.Sheet {
 		} else if !isShort(n) {
 			row = []string{
 				n.Name, n.Role, cmp.Or(n.LeaderName, "none"), term.Number(n.Term), term.Number(n.AppliedIndex),
-				fmt.Sprint(n.Counts.Keys), fmt.Sprint(n.Counts.Locks), version.OfNode(n.Build, n.KnownLevel),
+				fmt.Sprint(n.Counts.Keys), fmt.Sprint(n.Counts.Locks), n.Build,
 			}
 		}
 		s.Rows = append(s.Rows, row)
@@ -157,8 +156,8 @@ func nodeSheet(n wire.Status) term.Sheet {
 		{"last contact", term.Duration(n.LastContactMs)},
 		{"cluster", n.ClusterID},
 		{"server ID", n.ServerID},
-		{"build", version.OfNode(n.Build, n.KnownLevel)},
-		{"level", fmt.Sprintf("%d, and the build knows %d", max(n.Level, 1), max(n.KnownLevel, 1))},
+		{"build", n.Build},
+		{"level", fmt.Sprintf("%d, and the build knows %d", max(n.Level, 1), n.KnownLevel)},
 		{"term", term.Number(n.Term)},
 		{"applied", fmt.Sprintf("%d of %d committed", n.AppliedIndex, n.CommitIndex)},
 		{"revision", fmt.Sprint(n.Revision)},

@@ -2,13 +2,11 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -43,9 +41,6 @@ func finalizeUpgrade(ctx context.Context, a *cli.App) error {
 		return err
 	}
 	done, err := cli.Call(ctx, c, c.FinalizeUpgrade)
-	if client.CodeOf(err) == wire.CodeRouteNotFound {
-		return cli.ExitWith(a, wire.ExitServer, errors.New("a node still runs an older build, so nothing was changed\nRun fencekv status to see the builds, and upgrade every node first."))
-	}
 	if err != nil {
 		return err
 	}

@@ -64,7 +64,7 @@ func compareTrees(ctx context.Context, c *client.Client, args []string, leased *
 	case from.prefix == to.prefix && from.revision != 0: // the store sends only what differs
 		diff, err := c.Diff(ctx, from.prefix, from.revision, to.revision, append(leased.Options(), client.Values())...)
 		if err != nil {
-			return nil, trees.AsRefusal(err)
+			return nil, cli.AsRefusal(err)
 		}
 		if len(diff.Keys) == 0 { // a wrong prefix or revision must not look like an unchanged tree
 			if then, err := trees.ReadAt(ctx, c, from.prefix, from.revision); err == nil && len(leased.Extend(then).Values) == 0 {

@@ -160,11 +160,7 @@ func (r keyRollback) write(ctx context.Context, c *cli.Caller, options []client.
 	if _, unknown := errors.AsType[*client.UnknownError](err); unknown || r.numbered || !plans.LacksSpace(err) && client.CodeOf(err) != wire.CodeRequestMismatch {
 		return written, err
 	}
-	written, again := r.commit(ctx, c, append(options, client.AsRollback()))
-	if _, unknown := errors.AsType[*client.UnknownError](again); !unknown && client.CodeOf(again) == wire.CodeInvalidRequest { // a node before 0.4.0
-		return nil, err
-	}
-	return written, again
+	return r.commit(ctx, c, append(options, client.AsRollback()))
 }
 
 func (r keyRollback) commit(ctx context.Context, c *cli.Caller, options []client.WriteOption) (*client.Written, error) {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -76,11 +75,8 @@ func (r *treeRollback) run(ctx context.Context) error {
 		return err
 	}
 	plan, err := r.caller.CheckRollback(ctx, r.prefix, r.to, r.options()...)
-	if refusal, ok := errors.AsType[*client.Problem](err); ok && r.only != nil && refusal.Code == wire.CodeInvalidRequest && strings.Contains(refusal.Detail, "unknown field") {
-		return errors.New("this node is too old for --only\nUpgrade the cluster. Nothing was changed")
-	}
 	if err != nil {
-		return trees.AsRefusal(err)
+		return cli.AsRefusal(err)
 	}
 	// A repeat is about the tree that the first try saw, whatever has become of that try.
 	reviewed := plan.StoreRevision

@@ -3,7 +3,6 @@ package locks
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -92,11 +91,7 @@ func (f decisionFlags) filter() client.DecisionFilter {
 
 func readDecisions(ctx context.Context, c *cli.Caller, filter client.DecisionFilter, limit int) (*wire.Decisions, error) {
 	return cli.Call(ctx, c, func(ctx context.Context) (*wire.Decisions, error) {
-		page, err := c.Decisions(ctx, filter, client.Limit(limit))
-		if p, ok := errors.AsType[*wire.Problem](err); ok && p.Field == "late" {
-			return c.Decisions(ctx, forOlderNode(filter), client.Limit(limit))
-		}
-		return page, err
+		return c.Decisions(ctx, filter, client.Limit(limit))
 	})
 }
 

@@ -10,14 +10,6 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// forOlderNode returns the filter for a node before 0.5.0, which can't select late writes. It asks for
-// the codes that the alert counts on such a node.
-func forOlderNode(filter client.DecisionFilter) client.DecisionFilter {
-	filter.Late = false
-	filter.Codes = []string{string(wire.CodeStaleOwner), string(wire.CodeTokenRetired), string(wire.CodeTokenNotIssued)}
-	return filter
-}
-
 // nameLateHolders fills in who held the token of each late write. A refusal does not record that, but
 // the grant does. The name stays empty if the grant is no longer kept or can't be read.
 //

@@ -10,7 +10,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 const (
@@ -30,11 +29,7 @@ type failedValue struct {
 // FailedValuesOfRollback returns those of the rollback of a tree.
 func FailedValuesOfRollback(plan *client.RollbackPlan) (found FailedValues) {
 	for _, k := range plan.Keys {
-		failure := k.FailedRollout
-		if failure == nil && k.Old != nil && k.New != nil {
-			failure = findLatestUndo(k.Old.ValueMeta, k.New.ValueMeta)
-		}
-		if failure != nil {
+		if failure := k.FailedRollout; failure != nil {
 			found = append(found, failedValue{*failure, k.Key, k.New == nil})
 		}
 	}
@@ -46,18 +41,7 @@ func FailedValuesOfVersion(h *client.History, to wire.ValueMeta) FailedValues {
 	if failure, found := h.FailedRollouts[to.Version]; found {
 		return FailedValues{{failure, h.Key, to.Deleted}}
 	}
-	if failure := findLatestUndo(h.ValueMeta, to); failure != nil {
-		return FailedValues{{*failure, h.Key, to.Deleted}}
-	}
 	return nil
-}
-
-// findLatestUndo finds the most common case without the node, which names no failed rollouts before 0.8.0.
-func findLatestUndo(now, to wire.ValueMeta) *wire.FailedRollout {
-	if to.Token == 0 || now.Version != to.Version+1 || !rollouts.HasUndoMark(now.Holder, now.Reason) {
-		return nil
-	}
-	return &wire.FailedRollout{Phase: wire.PhaseRolledBack, Revision: to.Revision, At: to.At}
 }
 
 // Note prints the warning, if there is any. subject is "plan" or "rollback".

@@ -173,9 +173,7 @@ func (r *review) ask(ctx context.Context, ops []client.Op) (*wire.Refusals, erro
 		if r.trial = nil; err == nil {
 			r.trial = result.Trial
 		}
-		if client.CodeOf(err) != wire.CodeInvalidRequest { // which a node before 0.4.0 says
-			return result, err
-		}
+		return result, err
 	}
 	refusals, kinds, err := r.client.CheckKinds(ctx, prefix, ops, r.options...)
 	return &wire.Refusals{Refusals: refusals, Kinds: kinds}, err

@@ -101,7 +101,7 @@ func (p progress) hasBegun() bool { return p.changes > 0 || p.hasAborted }
 // readProgress returns an *OutdatedError unless the tree has only changes of this plan.
 func (s *Saved) readProgress(ctx context.Context, c *client.Client, have *trees.Tree) (done progress, err error) {
 	prefix := s.file.Prefix
-	if have.Store != s.file.Store && have.Store != "" { // ReadChanges explains a node that is too old to name its store
+	if have.Store != s.file.Store {
 		return done, &trees.OutdatedError{Prefix: prefix, Wrong: "the plan was made for another cluster", Advice: "Nothing was applied. Check --addr or --context, or make a new plan."}
 	}
 	later, err := readLaterChanges(ctx, c, prefix, s.file.Revision, s.hasSent)

@@ -119,7 +119,7 @@ func abort(ctx context.Context, a *cli.App, c *cli.Caller, prefix, reason string
 }
 
 func showEnded(a *cli.App, verb string, r *wire.Rollout) error {
-	r.Unattended, r.OlderNodes, r.Obstacle, r.ContinuedBy = false, false, "", "" // r was read before its end
+	r.Unattended, r.Obstacle, r.ContinuedBy = false, "", "" // r was read before its end
 	return a.ShowResult(r, func() term.Sheet {
 		return term.Sheet{Rows: [][]string{{verb, fmt.Sprintf("revision %d of %s", r.Revision, r.Prefix)}}}
 	})
@@ -209,7 +209,7 @@ func rolloutToAccept(ctx context.Context, c *cli.Caller, prefix string, revision
 }
 
 // acceptStuck marks a stuck rollout as done. The caller has the lock of the prefix. Unlike the route, this
-// needs no right to write the tree, and works with the nodes of 0.3.0.
+// needs no right to write the tree.
 func acceptStuck(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, revision uint64) error {
 	key := rollouts.RecordKey(prefix)
 	stored, err := c.Get(ctx, key)

@@ -79,9 +79,6 @@ func (n *narrator) adviseEnds(step steering.Step) string {
 	lacksSuccessor := steering.Unfilled(s) > 0 && isTimeout
 	switch {
 	case s.Stages.Failure == "" && !lacksSuccessor, steering.HasReportedFailure(s):
-	case n.state.Record.Policy() == records.SurvivorTrial && steering.Survivors(s) == nil:
-		return "The node that judged this runs fencekv 0.7.0, which counts even orderly stops against a change\n" +
-			"If these were cron tasks or a deployment, upgrade all nodes, or apply the change while none runs"
 	case s.Stages.Trials.OnlyStops:
 		return targets
 	}

@@ -121,7 +121,7 @@ func (r *recorder) ifUnended(ctx context.Context) (client.Condition, error) {
 		return client.Condition{}, err
 	case r.isEnded(&s):
 		return client.Condition{}, errEnded
-	case s.Rollout == nil || s.Rollout.Recorded == 0: // a node before 0.4.0 doesn't say
+	case s.Rollout == nil:
 		return client.Condition{}, nil
 	}
 	return client.AtRevision(s.Rollout.Recorded), nil

@@ -131,8 +131,6 @@ func explainNode(r *wire.Rollout) string {
 	switch {
 	case r.Obstacle != "":
 		return "No node continues it, because " + term.Printable(r.Obstacle) + "\n"
-	case r.OlderNodes:
-		return "The leader should continue it, unless it is older than 0.11.0. Act only if nothing changes within a minute\n"
 	case r.Unattended:
 		return "The leader should continue it. Act only if nothing changes within a minute\n"
 	}
@@ -178,7 +176,7 @@ func adviseOverlapping(s *wire.RolloutStatus) string {
 	return ""
 }
 
-// changeState returns the state of the newest change. Nodes before 0.4.0 have only that of the prefix.
+// changeState returns the state of the newest change. Without one, it returns that of the prefix.
 func changeState(s *wire.RolloutStatus) string {
 	if s.Change == nil {
 		return s.State
@@ -218,8 +216,7 @@ func summarySheet(s *wire.RolloutStatus) term.Sheet {
 			rows = append(rows, []string{"continued by", "node " + r.ContinuedBy})
 		}
 		if trees.IsUnderWay(r) && r.Unattended {
-			rows = append(rows, []string{"unattended", "if the pipeline dies, the leader continues the rollout" +
-				term.Mark(r.OlderNodes, ", unless it is older than 0.11.0")})
+			rows = append(rows, []string{"unattended", "if the pipeline dies, the leader continues the rollout"})
 		}
 		if r.Stage != nil {
 			rows = append(rows, []string{"reached", trees.DescribeStage(r.Stage)})

@@ -15,7 +15,7 @@ import (
 
 const watchInterval = time.Second
 
-// nodeWait is how long the leader may take to continue an unattended rollout. One that is too old never does.
+// nodeWait is how long the leader may take to continue an unattended rollout.
 const nodeWait = time.Minute
 
 // watchStatus prints a line for each step of a change, and its status once that has settled. After the first

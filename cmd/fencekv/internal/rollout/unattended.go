@@ -47,7 +47,7 @@ func (n *narrator) warnOfObstacles(ctx context.Context, before *wire.RolloutStat
 		return
 	}
 	if !n.entrusts() {
-		warn("the leader was not going to continue it, or a node is older than 0.11.0")
+		warn("the leader was not going to continue it")
 		return
 	}
 	if n.check != "" {
@@ -57,11 +57,8 @@ func (n *narrator) warnOfObstacles(ctx context.Context, before *wire.RolloutStat
 	if err != nil || !trees.IsUnderWay(s.Rollout) { // the next status shows the same to steering
 		return
 	}
-	switch r := s.Rollout; {
-	case r.Obstacle != "":
-		warn(term.Printable(r.Obstacle))
-	case !r.Unattended, r.OlderNodes:
-		warn("some nodes run a fencekv before 0.11.0")
+	if s.Rollout.Obstacle != "" {
+		warn(term.Printable(s.Rollout.Obstacle))
 	}
 }
 

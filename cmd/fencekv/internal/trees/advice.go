@@ -18,7 +18,7 @@ import (
 
 // AdviseRefusal says what to do about the consumers that don't work with the keys under a prefix.
 func AdviseRefusal(ctx context.Context, caller *cli.Caller, s *wire.RolloutStatus) string {
-	if len(s.Causes) == 0 { // a node before 0.5.0 doesn't say
+	if len(s.Causes) == 0 {
 		return AdviseHistory(s.Prefix)
 	}
 	return AdviseCauses(ctx, caller, s.Causes)

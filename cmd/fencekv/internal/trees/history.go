@@ -30,7 +30,7 @@ func ReadHistory(ctx context.Context, c *client.Client, prefix string, limit int
 		}
 		page, err := c.Changes(ctx, prefix, options...)
 		if err != nil {
-			return "", 0, AsRefusal(err)
+			return "", 0, cli.AsRefusal(err)
 		}
 		n := len(page.Changes)
 		page.Changes = append(all.Changes, page.Changes...)
@@ -38,17 +38,6 @@ func ReadHistory(ctx context.Context, c *client.Client, prefix string, limit int
 		return term.Number(page.Next), n, nil
 	})
 	return all, err
-}
-
-// AsRefusal is cli.AsRefusal for the routes of a tree's past, which earlier releases lack.
-func AsRefusal(err error) error {
-	if client.CodeOf(err) == wire.CodeRouteNotFound {
-		return errors.New("this node is too old to know the history of a tree\nUpgrade the cluster. Nothing was changed")
-	}
-	if refusal, ok := errors.AsType[*client.Problem](err); ok && refusal.Field == "leased" {
-		return errors.New("this node is too old for --leased\nUpgrade the cluster, or leave the flag out")
-	}
-	return cli.AsRefusal(err)
 }
 
 // CountKeys returns how many keys a change has written.

@@ -55,10 +55,9 @@ export function lagOf(member, members) {
   return lag === 0 && silentMayBeAhead ? undefined : lag;
 }
 
-// contentsOf says what fills the store. Nodes before 0.9.0 report only counts.
+// contentsOf says what fills the store.
 function contentsOf({ counts, sizes }) {
   const all = `It has ${plural(counts.keys, "key")} and ${plural(counts.fences, "fence")}.`;
-  if (!sizes) return all;
   const [largest] = Object.keys(PARTS).sort((a, b) => sizes[b] - sizes[a]);
   return `${PARTS[largest]} take the most space. ${all}`;
 }

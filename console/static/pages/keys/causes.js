@@ -47,13 +47,9 @@ export function isSickness(cause) {
   return cause.sick === cause.consumers && countCrashed(cause) === 0;
 }
 
-/**
- * A node before 0.8.0 sends no count, so only the first consumer is known then.
- * @param {{crashed?: number, first: {crashes?: number}}} cause
- * @returns {number}
- */
-export function countCrashed({ crashed, first }) {
-  return crashed ?? (first.crashes ? 1 : 0);
+/** @param {{crashed?: number}} cause */
+export function countCrashed({ crashed = 0 }) {
+  return crashed;
 }
 
 export function causeDetails({ rights }, { found, suspects = [], undo = [], noUndo }) {

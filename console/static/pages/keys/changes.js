@@ -6,7 +6,6 @@
 import { confirmDialog, mayOpenDialog } from "../../lib/dialog.js";
 import { h, render } from "../../lib/dom.js";
 import { count } from "../../lib/format.js";
-import { ifSupported } from "../../lib/supported.js";
 import { badge, errorNotice } from "../../lib/ui.js";
 import { Pages, byline, keyLink, reasonOf } from "./parts.js";
 import { offerTreeRollback } from "./rollback.js";
@@ -35,15 +34,15 @@ export class FolderChanges {
   }
 
   async read() {
-    const history = (query) => ifSupported(
-      readPast(this.#context.client, "/v1/history", { prefix: this.#prefix, ...query }));
+    const history = (query) =>
+      readPast(this.#context.client, "/v1/history", { prefix: this.#prefix, ...query });
     const before = this.#pages.cursor;
     // A page names every key of its changes, so it is too large to read again for nothing.
     if (this.#drawn && this.#drawn.before === before) {
-      if (!(await history({ after: this.#drawn.revision, limit: 1 }))?.changes.length) return;
+      if (!(await history({ after: this.#drawn.revision, limit: 1 })).changes.length) return;
     }
     const page = await history({ before, limit: PAGE });
-    if (!page || before !== this.#pages.cursor) return;
+    if (before !== this.#pages.cursor) return;
     this.#drawn = { before, revision: page.storeRevision };
     const forgotten = !page.next && !page.complete;
     render(this.element, h("div", { class: "card key-history folder-changes" },

@@ -2,7 +2,6 @@
 
 import { h, render } from "../../lib/dom.js";
 import { bytes, count, duration, plural } from "../../lib/format.js";
-import { ifSupported } from "../../lib/supported.js";
 
 export const NEARLY_FULL = 0.8; // as in the alert
 
@@ -18,8 +17,8 @@ export class FolderQuotas {
 
   async read() {
     const prefix = this.#prefix;
-    const page = await ifSupported(this.#client.read("/v1/policies", { prefix }));
-    const covering = page?.policies.filter((policy) => prefix.startsWith(policy.prefix)) ?? [];
+    const page = await this.#client.read("/v1/policies", { prefix });
+    const covering = page.policies.filter((policy) => prefix.startsWith(policy.prefix));
     render(this.element, covering.length > 0 &&
       h("div", { class: "card padded stack" }, covering.map(policyView)));
   }

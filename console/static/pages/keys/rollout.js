@@ -6,7 +6,6 @@
 import { numbered } from "../../lib/copy.js";
 import { h, render } from "../../lib/dom.js";
 import { count, plural, time } from "../../lib/format.js";
-import { ifSupported } from "../../lib/supported.js";
 import { badge } from "../../lib/ui.js";
 import { causeDetails, causeTitle, folderLink, undoButtons } from "./causes.js";
 import { offerEnding } from "./endrollout.js";
@@ -51,8 +50,8 @@ export class Rollout {
 
   async read() {
     const path = `/v1/rollouts/${encodeURIComponent(this.#prefix)}`;
-    const status = await ifSupported(this.#context.client.read(path, { limit: MAX_CONSUMERS }));
-    const shown = status && (status.rollout || status.overlapping || status.consumers.length > 0);
+    const status = await this.#context.client.read(path, { limit: MAX_CONSUMERS });
+    const shown = status.rollout || status.overlapping || status.consumers.length > 0;
     render(this.element, shown && this.#card(status));
   }
 
@@ -166,12 +165,11 @@ export function wayOn(status, blamed = false) {
   return [node && h("p", node), nextRun(status, blamed)];
 }
 
-/** @param {{unattended?: boolean, obstacle?: string, olderNodes?: boolean}} rollout */
-function whatNodesDo({ unattended, obstacle, olderNodes }) {
+/** @param {{unattended?: boolean, obstacle?: string}} rollout */
+function whatNodesDo({ unattended, obstacle }) {
   if (obstacle) return `No node continues it, because ${obstacle}.`;
-  const unless = olderNodes ? ", unless it is older than 0.11.0" : "";
   return unattended &&
-    `The leader should continue it${unless}. Act only if nothing changes within a minute.`;
+    "The leader should continue it. Act only if nothing changes within a minute.";
 }
 
 /**

@@ -3,7 +3,6 @@
 import { bytesOf } from "../../fencekv.js";
 import { h } from "../../lib/dom.js";
 import { count } from "../../lib/format.js";
-import { ifSupported } from "../../lib/supported.js";
 import { diffLines, foldUnchanged, splitAtChange } from "./diff.js";
 import { hexOf, textOf } from "./text.js";
 
@@ -30,7 +29,7 @@ export function decodeVersion(version) {
 
 /** Returns the set of those keys whose values a schema marks writeOnly. */
 export async function maskedKeys(client, keys) {
-  return new Set(keys.length > 0 ? await ifSupported(client.writeOnly(keys)) : []);
+  return new Set(keys.length > 0 ? await client.writeOnly(keys) : []);
 }
 
 export function valueView({ deleted, bytes, text }, masked) {

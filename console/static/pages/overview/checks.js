@@ -55,7 +55,6 @@ async function checkChanges(context) {
   if (rights.scopes().length === 0) return denied("read");
   const page = await client.read("/v1/rollouts", { signal });
   const { trees, moreTrees = 0 } = page;
-  if (!trees) return { progress: "failed", text: "A node before 0.4.0 can't check this." };
   // The worst come first, so all that follow a healthy one are healthy.
   const { state, counts } = trees.at(-1) ?? {};
   const cut = moreTrees > 0 && (!["healthy", "unwatched"].includes(state) || counts.dropped > 0);
