@@ -17,24 +17,7 @@ import (
 // would have to stop at the entry. finalize checks a Raise.
 func CheckLevel(op fsm.Op, level uint64) error {
 	if needed := fsm.LevelOf(op); needed > level && op.Kind() != fsm.KindRaise {
-		what := op.Kind().String()
-		if op.Kind() == fsm.KindAcquire {
-			what = "a slot, or a key that expires with a lease,"
-		}
-		if txn, ok := op.(*fsm.Txn); ok && len(txn.Unchanged) > 0 {
-			what = "a rollback, or a condition on a whole tree,"
-		}
-		if op.Kind() == fsm.KindChangeAccess {
-			what = "an issuer"
-			if needed == fsm.Level5 {
-				what = "sign-on, or the right audit,"
-			}
-			if needed == fsm.Level3 {
-				return &Error{Reason: Conflict, Err: fmt.Errorf("%w. Until then, grant read,write,lock on rollouts/PREFIX/ instead of rollout on PREFIX/",
-					needsLevel("the right rollout", needed, level))}
-			}
-		}
-		return &Error{Reason: Conflict, Err: needsLevel(what, needed, level)}
+		return &Error{Reason: Conflict, Err: needsLevel("this request", needed, level)}
 	}
 	return nil
 }

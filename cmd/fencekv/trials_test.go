@@ -158,15 +158,37 @@ func TestUndoNamesNobodyWhoEndedBefore(t *testing.T) {
 	})
 }
 
-// If this fails, an older cluster ignores the option.
-func TestRepeatTrialNeedsLevel6(t *testing.T) {
+// If this fails, a cluster whose level can't judge a rollout gets the change, or a lock, before the refusal.
+func TestRolloutNeedsLevel6(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCompany(t, 3, bubble.AmongPeersOf(fsm.Level5))
-		c.fencekv("apply - app/", "a: old", 0, "")
+		c.fencekv("put app/a old", "", 0, "")
 		c.pod("app/")
+		const refusal = "a rollout needs cluster level 6. Nothing was changed\n.*fencekv upgrade finalize"
 		c.fencekv("apply - app/ --repeat-trial", "a: new", wire.ExitUsage, "without --rollout")
-		c.fencekv("apply - app/ --rollout --repeat-trial", "a: new", wire.ExitUsage, "upgrade to 0.7.0 is finalized\nNothing was changed")
+		for _, flags := range []string{"", " --run 7", " --stages each --repeat-trial"} {
+			c.fencekv("apply - app/ --rollout"+flags, "a: new", wire.ExitUsage, refusal)
+		}
+		c.fencekv("apply - app/ --rollout --repeat-trial --dry-run", "a: new", 0, "apply would fail now: "+refusal)
 		c.fencekv("get app/a", "", 0, "^old")
+		c.fencekv("locks ls app/ --all -o json", "", 0, `"locks": ?\[\]`)
+		c.fencekv("apply - app/", "a: new", 0, "")
+	})
+}
+
+// If this fails, a cluster that isn't finalized stores less than it was asked to, or doesn't name the cure.
+func TestRequestsAboveTheLevel(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCompany(t, 3, bubble.AmongPeersOf(fsm.Level2))
+		c.fencekv("put app/a old", "", 0, "")
+		c.fencekv("put app/a new", "", 0, "")
+		for _, line := range []string{"apply - app/", "put app/a 1 --type string", "rollback app/ --yes"} {
+			c.fencekv(line, `a: "1"`, wire.ExitUsage, "needs cluster level 3.*fencekv upgrade finalize")
+		}
+		c.fencekv("get app/a", "", 0, "^new")
+		c.fencekv("rollback app/a --yes", "", 0, "")
+		c.fencekv("export app/", "", 0, "^a: old")
 	})
 }

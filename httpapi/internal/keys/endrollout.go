@@ -152,9 +152,6 @@ func (e *ending) checkRights(state *fsm.State, lock string) error {
 		return nil
 	}
 	detail := fmt.Sprintf("this needs the rights read,write,lock,admin,rollout on %q. Ask an administrator for them", resource)
-	if state.Level() < fsm.Level3 {
-		detail = fmt.Sprintf("this needs the rights read,write,lock,admin on %q, and write on %q. Ask an administrator for them", resource, wire.RolloutPrefix+e.prefix)
-	}
 	return &problem.Problem{Code: wire.CodeForbidden, Detail: detail, Facts: wire.Facts{Key: resource}}
 }
 

@@ -48,9 +48,8 @@ type rollback struct {
 	body    wire.Rollback
 	request fsm.Request
 
-	level3 bool
-	since  uint64 // the tree must not have changed after this revision
-	begun  bool   // this copy of the request has written a part
+	since uint64 // the tree must not have changed after this revision
+	begun bool   // this copy of the request has written a part
 }
 
 func (r *rollback) readRequest(w http.ResponseWriter) error {
@@ -77,7 +76,7 @@ func (r *rollback) readRequest(w http.ResponseWriter) error {
 }
 
 func (r *rollback) serve(w http.ResponseWriter, state *fsm.State, read wire.Read) error {
-	r.level3, r.since = state.Level() >= fsm.Level3, state.Revision()
+	r.since = state.Revision()
 	if r.body.IfUnchangedSince != nil {
 		r.since = *r.body.IfUnchangedSince
 	}
@@ -129,8 +128,8 @@ func (r *rollback) plan(state *fsm.State) (plan *rollbackPlan, err error) {
 func (r *rollback) txn(changes []history.KeyChange) *fsm.Txn {
 	ops, _ := history.Ops(changes)
 	return &fsm.Txn{
-		Resource: r.prefix, Tokens: r.body.Tokens, Ops: ops, Rollback: r.level3,
-		Unchanged: []fsm.Unchanged{{Prefix: r.prefix, Since: r.since, IgnoreLeased: r.level3}},
+		Resource: r.prefix, Tokens: r.body.Tokens, Ops: ops, Rollback: true,
+		Unchanged: []fsm.Unchanged{{Prefix: r.prefix, Since: r.since, IgnoreLeased: true}},
 	}
 }
 

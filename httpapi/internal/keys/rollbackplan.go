@@ -47,7 +47,8 @@ func planRollback(state *fsm.State, prefix string, revision *uint64) (_ *rollbac
 	if err != nil {
 		return nil, err
 	}
-	return p.split(state)
+	p.parts, p.divided = history.SplitRollback(state, p.changes)
+	return p, nil
 }
 
 // planRevert has the rules of a rollback that undoes only the changes of some revisions.
@@ -66,13 +67,7 @@ func planRevert(state *fsm.State, prefix string, only []uint64) (_ *rollbackPlan
 	}
 	undo, _ := history.FindUndo(state, prefix)
 	p.resumes = len(p.changes) > 0 && undo.Last != nil && undo.Last.PartOf == p.id()
-	return p.split(state)
-}
-
-func (p *rollbackPlan) split(state *fsm.State) (*rollbackPlan, error) {
-	if p.parts, p.divided = history.SplitRollback(state, p.changes); len(p.parts) > 1 && state.Level() < fsm.Level3 {
-		return nil, p.refuseSize("Roll back one folder at a time, or finalize the upgrade to 0.4.0")
-	}
+	p.parts, p.divided = history.SplitRollback(state, p.changes)
 	return p, nil
 }
 

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"sync"
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
@@ -40,9 +39,7 @@ func (h *Handlers) Txn(w http.ResponseWriter, c *call.Call) error {
 		return problem.Invalid("ops", "must be 1 to %d operations", fsm.MaxTxnOps)
 	}
 	txn := &fsm.Txn{Resource: body.Resource, Tokens: body.Tokens}
-	hasLevel3 := sync.OnceValue(h.Submitter.HasLevel3)
 	for _, u := range body.Unchanged {
-		u.IgnoreLeased = u.IgnoreLeased && hasLevel3()
 		txn.Unchanged = append(txn.Unchanged, fsm.Unchanged(u))
 	}
 	for i := range body.Ops {
@@ -50,15 +47,12 @@ func (h *Handlers) Txn(w http.ResponseWriter, c *call.Call) error {
 		if err != nil {
 			return err
 		}
-		if put, ok := op.(*fsm.Put); ok && put.ValueKind != "" && !hasLevel3() {
-			put.ValueKind = ""
-		}
 		txn.Ops = append(txn.Ops, op)
 	}
 	if err := h.Access.RequireOps(c, txn, dryRun); err != nil {
 		return err
 	}
-	txn.Rollback = (body.Rollback || rollouts.RecordsUndo(txn)) && hasLevel3()
+	txn.Rollback = body.Rollback || rollouts.RecordsUndo(txn)
 	trial, err := readTrial(body.Trial, dryRun)
 	if err != nil {
 		return err

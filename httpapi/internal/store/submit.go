@@ -57,7 +57,7 @@ func (h *Submitter) Submit(w http.ResponseWriter, c *call.Call, op fsm.Op) error
 	if err != nil {
 		return err
 	}
-	if name, _ := call.HeaderValue(c.Header, wire.HeaderChangeID); name != "" && h.HasLevel3() {
+	if name, _ := call.HeaderValue(c.Header, wire.HeaderChangeID); name != "" && h.hasLevel3() {
 		request.PartOf = history.ChangeID(name)
 	}
 	command := fsm.NewCommand(request, op)
@@ -67,9 +67,9 @@ func (h *Submitter) Submit(w http.ResponseWriter, c *call.Call, op fsm.Op) error
 	return h.Propose(w, c, command)
 }
 
-// HasLevel3 reports whether the store has level 3. It remembers that, because a level never falls, and asking
+// hasLevel3 reports whether the store has level 3. It remembers that, because a level never falls, and asking
 // for the state slows down the next write.
-func (h *Submitter) HasLevel3() bool {
+func (h *Submitter) hasLevel3() bool {
 	if !h.level3.Load() {
 		if state, _ := h.node.Stale(); state.Level() >= fsm.Level3 {
 			h.level3.Store(true)

@@ -373,10 +373,10 @@ func findObstacle(s *fsm.State, prefix string, all []judged) string {
 			names = append(names, p.Name)
 		}
 	}
-	const advice = "Upgrade exec and render to 0.5.0, and give programs that follow keys the option for stages"
+	const advice = "Give programs that follow keys the option for stages"
 	switch {
 	case s.Level() < fsm.Level4:
-		return "the upgrade of the cluster to 0.5.0 is not finalized"
+		return "the level of the cluster is too low. Run fencekv upgrade finalize"
 	case s.Settings().History == 0 && !hasRetention(s, prefix):
 		return "the store keeps no previous values, which consumers need until they are admitted. Give the prefix a retention"
 	case len(names) > 1:

@@ -50,7 +50,7 @@ func (p *typedPut) warnOfType(ctx context.Context, a *cli.App, c *cli.Caller, re
 	switch {
 	case p.stated != document.Unknown:
 		if change.confirmed && change.now != p.stated {
-			cli.Notef(a, "%s despite --type, because a schema has chosen that, or the cluster's upgrade to 0.4.0 is not finalized\n", head)
+			cli.Notef(a, "%s despite --type, because a schema has chosen that\n", head)
 		}
 	case change.bySchema:
 	case change.now == document.String && (p.spellsBoolean() || change.wasUnread && slices.Contains(switchWords, p.word())):

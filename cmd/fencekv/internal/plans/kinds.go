@@ -3,7 +3,6 @@ package plans
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,25 +16,6 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/text/document"
 )
-
-// fitKinds removes the kinds from the plan if the cluster can't store them. Nodes of 0.3.0 would refuse them.
-func (p *Plan) fitKinds(ctx context.Context, c *client.Client) error {
-	hasKind := func(c tree.Change) bool { return p.Want.Kinds[c.Key] != "" || p.Want.RecordKinds }
-	if len(p.Have.Kinds) > 0 || !slices.ContainsFunc(p.Changes, hasKind) {
-		return nil
-	}
-	status, err := c.Status(ctx)
-	switch {
-	case err != nil:
-		return cli.AsRefusal(err)
-	case status.Level >= uint64(fsm.Level3):
-	case p.Want.RecordKinds:
-		return errors.New(p.Want.Wording.Name("record-kinds") + " needs a cluster whose upgrade to 0.4.0 is finalized\nSee fencekv upgrade finalize --help. Nothing was changed")
-	default:
-		p.Want.Kinds = nil
-	}
-	return nil
-}
 
 // dropSettled removes the changes of only a kind that a schema would turn into the stored one again.
 func (p *Plan) dropSettled(ctx context.Context, c *client.Client) error {

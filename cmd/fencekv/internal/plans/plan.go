@@ -124,9 +124,6 @@ func New(ctx context.Context, c *client.Client, w treefile.Tree, prefix string, 
 	if err != nil {
 		return nil, err
 	}
-	if err := p.fitKinds(ctx, c); err != nil {
-		return nil, err
-	}
 	return p, p.dropSettled(ctx, c)
 }
 

@@ -21,9 +21,8 @@ import (
 // The request IDs of its transactions begin with its checksum. So the tree's history tells how much
 // of the plan was applied, long after the store has forgotten the requests.
 type Saved struct {
-	name  string
-	file  planFile
-	guard trees.Guard // set by Review
+	name string
+	file planFile
 }
 
 // MakingFlags are the flags that say how a plan is made. A saved plan has no use for them.
@@ -47,10 +46,7 @@ func (s *Saved) Show(ctx context.Context, a *cli.App, f *Flags) error {
 }
 
 // Review is like Plan, and also asks the store whether it would accept the changes.
-func (s *Saved) Review(ctx context.Context, c *cli.Caller, f *Flags) (_ *Plan, err error) {
-	if s.guard, err = trees.NewGuard(ctx, c.Client, s.file.Prefix); err != nil {
-		return nil, err
-	}
+func (s *Saved) Review(ctx context.Context, c *cli.Caller, f *Flags) (*Plan, error) {
 	p, err := s.plan(ctx, c.Client)
 	if err != nil {
 		return nil, err
@@ -128,7 +124,7 @@ func (s *Saved) readProgress(ctx context.Context, c *client.Client, have *trees.
 		if !later.isComplete {
 			done.changes = s.countApplied(have)
 		}
-		if unchanged, err := isUnchanged(ctx, c, prefix, s.guard.Since(done.revision)); unchanged || err != nil {
+		if unchanged, err := isUnchanged(ctx, c, prefix, done.revision); unchanged || err != nil {
 			return done, err
 		}
 		since, err := trees.ReadChanges(ctx, c, prefix, 0, client.AfterRevision(done.revision))
@@ -138,12 +134,6 @@ func (s *Saved) readProgress(ctx context.Context, c *client.Client, have *trees.
 		others = since.Changes // they have just arrived
 	}
 	outdated := trees.Outdated(prefix, others, makeNewPlan)
-	if len(others) == 0 && !s.guard.IgnoresLeased {
-		outdated.Advice += "\nKeys that expire also count as changes, until the upgrade of the cluster to 0.4.0 is finalized."
-	}
-	if len(others) == 0 && have.HasJob {
-		outdated.Advice += "\nThe record of lock --run or --once-per also counts as a change, until the upgrade of the cluster to 0.6.0 is finalized."
-	}
 	if done.changes > 0 {
 		outdated.Wrong = fmt.Sprintf("%s was applied at revision %d, but %s has changed since", s.appliedPart(done), done.revision, prefix)
 		outdated.Advice = "Nothing was applied now. Make a new plan with fencekv diff --out PLAN."
@@ -185,7 +175,7 @@ func (s *Saved) hasSent(requestID string) bool {
 // options returns what makes a transaction the next part of the plan. Each lock gets its own request ID,
 // because a refusal or a seal uses one up.
 func (s *Saved) options(done progress, token uint64) []client.WriteOption {
-	return []client.WriteOption{s.guard.Since(done.revision), client.RequestID(s.requestID(done.changes, token))}
+	return []client.WriteOption{client.IfConfigUnchanged(s.file.Prefix, done.revision), client.RequestID(s.requestID(done.changes, token))}
 }
 
 func (s *Saved) requestID(applied int, token uint64) string {
@@ -221,9 +211,9 @@ func (s *Saved) notes() []string {
 	return notes
 }
 
-// isUnchanged asks the store whether it would accept the condition of a trees.Guard.
-func isUnchanged(ctx context.Context, c *client.Client, prefix string, condition client.WriteOption) (bool, error) {
-	refusals, err := c.CheckTxn(ctx, prefix, nil, condition)
+// isUnchanged asks the store whether the configuration of a tree is still that of a revision.
+func isUnchanged(ctx context.Context, c *client.Client, prefix string, revision uint64) (bool, error) {
+	refusals, err := c.CheckTxn(ctx, prefix, nil, client.IfConfigUnchanged(prefix, revision))
 	if err == nil && len(refusals) > 0 && !isConflict(refusals[0].Code) {
 		err = &refusals[0]
 	}

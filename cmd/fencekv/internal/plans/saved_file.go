@@ -175,10 +175,7 @@ func (p *Plan) checkGuard(ctx context.Context) error {
 	if _, err := trees.ReadChanges(ctx, p.client, p.Have.Prefix, 1, client.AfterRevision(p.Have.Revision)); err != nil {
 		return err
 	}
-	guard, err := trees.NewGuard(ctx, p.client, p.Have.Prefix)
-	if err == nil {
-		_, err = isUnchanged(ctx, p.client, p.Have.Prefix, guard.Since(p.Have.Revision))
-	}
+	_, err := isUnchanged(ctx, p.client, p.Have.Prefix, p.Have.Revision)
 	return err
 }
 

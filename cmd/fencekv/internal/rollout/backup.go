@@ -17,8 +17,7 @@ import (
 type backup struct {
 	*setup
 	before  *client.Tree
-	kinds   tree.Kinds // that the changes write
-	guard   trees.Guard
+	kinds   tree.Kinds    // that the changes write
 	secrets *masking.Mask // nil until mask is called
 }
 
@@ -28,8 +27,7 @@ func readBackup(ctx context.Context, s *setup, plan *plans.Plan) (b *backup, err
 		return nil, err
 	}
 	maps.DeleteFunc(b.before.Keys, func(_ string, k client.TreeKey) bool { return !document.IsConfiguration(k.ContentType, k.Leased) })
-	b.guard, err = trees.NewGuard(ctx, s.client.Client, s.prefix)
-	return b, err
+	return b, nil
 }
 
 // backupOf returns the values that a plan has read. They are good for checks and masks, but not for an undo.

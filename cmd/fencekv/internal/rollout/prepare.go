@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/fencekv/fencekv/client"
@@ -47,10 +46,34 @@ func (r *Flags) Preview(ctx context.Context, a *cli.App, c *cli.Caller, plan *pl
 	if !r.On || len(plan.Changes) == 0 {
 		return nil
 	}
-	r.WarnOfSickness(ctx, a, c, plan.Have.Prefix, true)
 	p := r.newPreparation(a, c, plan)
 	p.dry = true
+	switch err := r.CheckLevel(ctx, c, p.prefix); {
+	case errors.Is(err, errLevel):
+		return p.refuseForNow(err)
+	case err != nil:
+		return err
+	}
+	r.WarnOfSickness(ctx, a, c, p.prefix, true)
 	return p.prepare(ctx, plan)
+}
+
+var errLevel = fmt.Errorf("a rollout needs cluster level %d. Nothing was changed\nUpgrade every node, then run fencekv upgrade finalize", fsm.Level6)
+
+// CheckLevel refuses a rollout that the cluster could not judge or undo. It must come before Run and Verify. It
+// doesn't go by a node's status, because that may be stale.
+func (r *Flags) CheckLevel(ctx context.Context, c *cli.Caller, prefix string) error {
+	if !r.On {
+		return nil
+	}
+	s, err := trees.ReadRollout(ctx, c, prefix, 1, withStages)
+	if err != nil {
+		return err
+	}
+	if s.Stages == nil || s.Stages.Trials == nil { // nodes report trials from that level on
+		return errLevel
+	}
+	return nil
 }
 
 // TurnOffWithoutConsumers turns the rollout off if no consumer of prefix runs, because nobody could try the change.
@@ -168,7 +191,7 @@ func (r *Flags) checkConsumers(s *wire.RolloutStatus) error {
 		need = "a rollout needs a running instance that tries the change"
 	}
 	return fmt.Errorf("%s has %s, and %s. Nothing was changed\n"+
-		"To report, consumers need --watch, the \"read\" and \"rollout\" rights on %[1]s, and a cluster whose upgrade is finalized\n"+
+		"To report, consumers need --watch, and the \"read\" and \"rollout\" rights on %[1]s\n"+
 		"Consumers that are down don't report either. %[4]s",
 		s.Prefix, term.CountOf(n, "consumer"), need,
 		r.advisePlainApply()+r.adviseLine("If your programs only read the keys, and never report", "rollout: false"))
@@ -226,10 +249,7 @@ func (p *preparation) prepareTrials(ctx context.Context) error {
 	}
 	s, err := trees.ReadRollout(ctx, p.client, p.prefix, 1, withStages)
 	advice := p.adviseLine("To roll out without it", "repeat-trial: false")
-	refusal, isRefused := errors.AsType[*client.Problem](err)
 	switch {
-	case isRefused && refusal.Field == "stages", err == nil && (s.Stages == nil || s.Stages.Trials == nil):
-		return errors.New(p.nameOf("repeat-trial") + " needs a cluster whose upgrade to 0.7.0 is finalized\nNothing was changed" + advice)
 	case err != nil:
 		return err
 	case s.Stages.Trials.Obstacle != "":
@@ -261,22 +281,14 @@ func (p *preparation) prepareStages(ctx context.Context, s *wire.RolloutStatus) 
 		return nil
 	}
 	now, err := trees.ReadRollout(ctx, p.client, p.prefix, 1, withStages)
-	obstacle := ""
-	if refusal, ok := errors.AsType[*client.Problem](err); ok && refusal.Field == "stages" {
-		obstacle = "the cluster runs a fencekv before 0.5.0"
-	} else if err != nil {
+	if err != nil {
 		return err
-	} else {
-		obstacle = now.Stages.Obstacle
-	}
-	if obstacle == "" && now.Stages.Services == nil && slices.Contains(p.stages, wire.StageEach) {
-		obstacle = "a stage with one instance of each service needs a cluster whose upgrade to 0.6.0 is finalized"
 	}
 	withoutStages := p.adviseLine("To give all consumers each change at once", "stages: []")
-	if obstacle != "" {
+	if obstacle := now.Stages.Obstacle; obstacle != "" {
 		obstacle = strings.Replace(obstacle, rollouts.AdvicePlainApply, p.advisePlainApply(), 1)
 		err := fmt.Errorf("%s can't hold the change back: %s\nNothing was changed%s", p.nameOf("stages"), term.Printable(obstacle), withoutStages)
-		if err := p.refuseForNow(err); err != nil || now.Stages == nil {
+		if err := p.refuseForNow(err); err != nil {
 			return err
 		}
 	}

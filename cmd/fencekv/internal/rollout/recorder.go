@@ -73,15 +73,15 @@ func readRecord(ctx context.Context, c *cli.Caller, prefix string) (*records.Rec
 
 // writeBack writes the undo, unless any key of the tree has changed since the rollout began. The token
 // doesn't show that, because a hotfix of another key locks only that key. If the store can't check the
-// whole tree, for its size or the cluster's level, the conditions of ops have to do.
+// whole tree, for its size, the conditions of ops have to do.
 func (r *recorder) writeBack(ctx context.Context, record *records.Record, b *backup) error {
 	ops := b.undoOps(record.Revision)
 	reason := client.Reason(history.RollbackReason(record.Previous, rollouts.UndoReason))
-	_, err := r.write(ctx, record, ops, reason, b.guard.Since(record.Revision))
+	_, err := r.write(ctx, record, ops, reason, client.IfConfigUnchanged(r.prefix, record.Revision))
 	if _, unknown := errors.AsType[*client.UnknownError](err); unknown {
 		return err
 	}
-	if refusal, ok := errors.AsType[*client.Problem](err); ok && (refusal.Limit == fsm.LimitUnchangedKeys || refusal.Code == wire.CodeClusterConflict) {
+	if refusal, ok := errors.AsType[*client.Problem](err); ok && refusal.Limit == fsm.LimitUnchangedKeys {
 		_, err = r.write(ctx, record, ops, reason)
 	}
 	return err

@@ -33,7 +33,7 @@ func NoteLocks(ctx context.Context, a *cli.App, c *client.Client, prefix string)
 	}
 	lines = append(lines, "Wait for them with --wait, or move them out of the prefix. To list live servers, use fencekv register.")
 	if slices.ContainsFunc(locks, func(l wire.Lock) bool { return l.Holder == wire.TTLHolder }) {
-		lines = append(lines, "Keys with a TTL hold locks until the upgrade of the cluster to 0.5.0 is finalized, and they are renewed or put again.")
+		lines = append(lines, "Keys with a TTL hold locks until you run fencekv upgrade finalize, and they are renewed or put again.")
 	}
 	cli.Notef(a, "%s\n", strings.Join(lines, "\n"))
 }

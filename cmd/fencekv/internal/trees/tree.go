@@ -23,7 +23,6 @@ type Tree struct {
 	Revisions map[string]uint64 // of all keys, without the prefix
 	Revision  uint64            // of the store when it was read
 	Store     string            // its ID
-	HasJob    bool              // the record of a job was left out
 }
 
 // Read returns the keys that are under prefix now.
@@ -55,7 +54,6 @@ func ReadAt(ctx context.Context, c *client.Client, prefix string, revision uint6
 // no plan deletes it or brings an old one back.
 func (t *Tree) Add(key string, v tree.Value, kind string, leased bool) {
 	if document.IsJobRecord(v.ContentType) {
-		t.HasJob = true
 		return
 	}
 	if kind != "" {
