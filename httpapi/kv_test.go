@@ -42,7 +42,7 @@ func TestLateWriteIsRefusedWithEvidence(t *testing.T) {
 			Outcome: wire.Refused, Write: true, Late: true, Author: wire.Anonymous, Facts: p.Facts,
 		}},
 		Newest: decisions.Decisions[0].Seq,
-	}, decisions, "Oldest", "Read")
+	}, decisions, "Read")
 	lock := decode[wire.LockDetail](s.do("GET", "/v1/locks/app/report", ""))
 	if !lock.Held || lock.Holder != "B" || lock.Issued != 2 || lock.MaxToken != 2 || len(lock.Refusals) != 1 || len(lock.Tokens) != 1 {
 		t.Errorf("lock %+v", lock)

@@ -44,7 +44,7 @@ func TestStatus(t *testing.T) {
 		RequestWindow: 600_000, ClockMs: 1_000, Settings: wire.Settings{
 			RequestRetentionMs: want.RequestRetentionMs, MaxRequests: want.MaxRequests, History: want.History, MaxValue: want.MaxValue, MaxSize: want.MaxSize,
 		},
-	}, status, "LogStore", "Counts", "Limits", "Members", "WallClock")
+	}, status, "Counts", "Limits", "Members", "WallClock")
 	if status.Counts.Locks != 1 || status.Limits.MaxTxnOps != fsm.MaxTxnOps || status.Limits.MaxPage != wire.MaxPage {
 		t.Errorf("counts %+v, limits %+v", status.Counts, status.Limits)
 	}
