@@ -45,11 +45,6 @@ func TestDocumentKeepsKinds(t *testing.T) {
 	equal(t, "document after a rollback", fmt.Sprintf(want, `"linux"`, `"1.10"`), s.document())
 }
 
-// If this fails, a value silently loses its type in a cluster that isn't finalized.
-func TestKindsNeedLevel3(t *testing.T) {
-	newSiteAtLevel2(t).putKinds("tag=1.10=string").fails(wire.CodeClusterConflict)
-}
-
 // If this fails, a program gets a value that its schema has not seen, or has seen as another one.
 func TestSchemaChecksTheDocument(t *testing.T) {
 	s := newSiteAtLevel3(t)

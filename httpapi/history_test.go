@@ -106,7 +106,7 @@ func TestIncompletePast(t *testing.T) {
 
 // If this fails, a bad change can't be undone, or a retry undoes the rollback itself.
 func TestRollback(t *testing.T) {
-	s := newSiteAtLevel2(t)
+	s := newSiteAtLevel3(t)
 	s.do("POST", "/v1/rollback/app/", `{}`).fails(wire.CodeKeyNotFound)
 	s.do("POST", "/v1/rollback/app", `{}`).fails(wire.CodeInvalidRequest)
 	good := s.commit("a=1 b=1 same=1")
@@ -138,7 +138,7 @@ func TestRollback(t *testing.T) {
 
 // If this fails, a mistyped revision deletes a tree, or the first change of a tree can't be undone.
 func TestRollbackToEmptyTree(t *testing.T) {
-	s := newSiteAtLevel2(t)
+	s := newSiteAtLevel3(t)
 	to := func(revision uint64) string { return fmt.Sprintf(`{"to":%d}`, revision) }
 	s.acquire("app/w", "w", `,"key":"app/w","value":"up"`)
 	early := s.node.state.Revision()
@@ -290,6 +290,7 @@ func TestRollbackLeavesLeasesWithoutEnd(t *testing.T) {
 	last := s.acquire("app/ttl", "ttl", withTTL)
 	s.do("POST", "/v1/release/app/ttl", fmt.Sprintf(`{"leaseId":%q}`, last.LeaseID)).is(200, wire.Applied)
 	s.do("POST", "/v1/restore", s.do("GET", "/v1/backup", "").body).is(200, wire.Applied) // a snapshot must know it too
+	s.node.do(t, &fsm.Raise{Level: fsm.Level3})
 
 	plan := decode[wire.RollbackPlan](s.do("POST", "/v1/rollback/app/?dry-run", `{}`))
 	var keys []string

@@ -132,7 +132,7 @@ func TestUndoInPartsNeedsLevel3(t *testing.T) {
 	s.commitInParts("bad")
 	page, _ := s.changes()
 	equal(t, "changes", 3, len(page.Changes))
-	s.do("POST", "/v1/rollback/app/", to).fails(wire.CodeClusterConflict)
+	s.do("POST", "/v1/rollback/app/?dry-run", to).fails(wire.CodeClusterConflict)
 	s.node.do(t, &fsm.Raise{Level: fsm.Level3})
 	s.do("POST", "/v1/rollback/app/", to).is(200, wire.Applied)
 	equal(t, "tree", "a=1", s.tree())
