@@ -53,26 +53,3 @@ func TestModulesRequireTheNumber(t *testing.T) {
 		}
 	}
 }
-
-// If this fails, an operator can't see which nodes still need the upgrade.
-func TestOfNode(t *testing.T) {
-	for _, c := range []struct {
-		build string
-		level uint64
-		want  string
-	}{
-		{"(devel)", 0, "0.2.0"},
-		{"(devel)", 1, "0.2.0"},
-		{"(devel)", 2, "0.3.0"},
-		{"v0.0.0-20261225205311-0123456789ab+dirty", 2, "0.3.0"}, // go build
-		{"v0.0.0-20261225205311.g0123456", 1, "0.2.0"},           // make release
-		{"(devel)", 3, "(devel)"},
-		{"v1.2.3", 2, "v1.2.3"},
-		{"0.4.0", 2, "0.4.0"},
-		{"", 0, ""}, // a member that has not announced itself
-	} {
-		if got := OfNode(c.build, c.level); got != c.want {
-			t.Errorf("%q with level %d: got %q, want %q", c.build, c.level, got, c.want)
-		}
-	}
-}

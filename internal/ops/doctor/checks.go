@@ -9,13 +9,11 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/epoch"
 	"github.com/fencekv/fencekv/internal/trouble"
-	"github.com/fencekv/fencekv/internal/version"
 )
 
 // The limits of the checks. docs/reference/cli.md lists them.
@@ -201,37 +199,6 @@ func backupAge(s *wire.Status) (age time.Duration, fresh bool) {
 	made, err := time.Parse(time.RFC3339, s.Backup.LastAt)
 	age = max(0, time.UnixMilli(s.WallClock.NowMs).Sub(made))
 	return age, err == nil && age <= 2*millis(s.Backup.IntervalMs)+backupGrace
-}
-
-func checkVersions(c *Check, f *facts) string {
-	users := make(map[string][]string)
-	oneLevel := !slices.ContainsFunc(f.seen, func(n node) bool { return n.Status.KnownLevel != f.seen[0].Status.KnownLevel })
-	for _, n := range f.seen {
-		build := version.OfNode(n.Status.Build, n.Status.KnownLevel)
-		if build != n.Status.Build { // two such builds may still differ
-			build += " (" + strings.Trim(n.Status.Build, "()") + ")"
-		}
-		if !oneLevel { // builds between two releases have the same number
-			build += fmt.Sprintf(" with level %d", max(n.Status.KnownLevel, 1))
-		}
-		users[build] = append(users[build], n.Name)
-	}
-	builds := slices.Sorted(maps.Keys(users))
-	for _, n := range f.seen {
-		if s := n.Status; s.RaiseWaits() {
-			c.add(Warn, "Once you are sure to keep this build, run fencekv upgrade finalize.",
-				"Every node knows level %d, and the cluster is at level %d.", s.KnownLevel, s.Level)
-			f.needs(finalize, wholeStore)
-			break
-		}
-	}
-	if len(builds) == 1 {
-		return fmt.Sprintf("Every node runs %s.", builds[0])
-	}
-	for _, build := range builds {
-		c.add(Warn, "Finish the upgrade, one node after the other.", "%s runs on %s.", build, strings.Join(users[build], ", "))
-	}
-	return ""
 }
 
 func checkProtection(c *Check, f *facts) string {

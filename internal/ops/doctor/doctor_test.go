@@ -38,6 +38,9 @@ func TestChecks(t *testing.T) {
 	silent := func(err error) func(*node) { return func(n *node) { n.Err, n.Status, n.ready = err, nil, false } }
 	refused := func(err error) func(*node) { return silent(&tls.CertificateVerificationError{Err: err}) }
 	oldBackup := func(n *node) { n.Status.Backup.LastAt = wire.FormatTime(in(-time.Hour)) }
+	runs := func(n1, n2, n3 string) func(*node) {
+		return func(n *node) { n.Status.Build = map[string]string{"n1": n1, "n2": n2, "n3": n3}[n.Name] }
+	}
 	for _, c := range []struct {
 		check  string
 		want   Result
@@ -107,8 +110,17 @@ func TestChecks(t *testing.T) {
 			n.Status.Members = []wire.Member{{Name: "n1", Voter: true, KnownLevel: 2}, {Name: "n2", Voter: true, KnownLevel: 2}, {Name: "n3", Voter: true, KnownLevel: 2}}
 		}},
 		{"versions", Warn, "v1 runs on n2, n3", 1, func(n *node) { n.Status.Build = "v2" }},
-		{"versions", Warn, "0.2.0 (devel) runs on n1", 1, func(n *node) { n.Status.Build = "(devel)" }},
-		{"versions", Pass, "Every node runs 0.3.0 (v0.0.0-1)", 3, func(n *node) { n.Status.Build, n.Status.Level, n.Status.KnownLevel = "v0.0.0-1", 2, 2 }},
+		{"versions", Pass, "Every node runs 0.9.0", 3, runs("0.9.0", "0.9.0", "0.9.0")},
+		{"versions", Warn, "0.11.3 runs on n2", 3, runs("0.12.0", "0.11.3", "v0.12.1")},
+		{"versions", Warn, "1.0.0 runs on n1", 3, runs("1.0.0", "0.12.0", "0.12.0")},
+		{"versions", Warn, "custom runs on n3", 3, runs("0.12.0", "0.12.0", "custom")},
+		{"versions", Fail, "n3 runs 0.10.0 and n1 runs 0.12.0, which are more than one release apart", 3, runs("0.12.0", "0.11.0", "0.10.0")},
+		{"versions", Fail, "stop all nodes", 3, runs("0.9.0", "0.11.0", "custom")},
+		{"versions", Fail, "n1 runs 0.12.0 and n2 runs 1.1.0", 3, runs("0.12.0", "1.1.0", "1.1.0")},
+		{"versions", Fail, "n2 runs (devel)", 3, runs("0.12.0", "(devel)", "0.12.0")},
+		{"versions", Pass, "Every node runs 0.12.0", 3, func(n *node) { // as the records are after a full stop
+			n.Status.Build, n.Member.Build = "0.12.0", "0.6.0"
+		}},
 		{"protection", Warn, "data directory of n3 is not encrypted", 2, func(n *node) { n.Status.EncryptedTo = "age1" }},
 		{"protection", Pass, "are encrypted", 3, func(n *node) { n.Status.EncryptedTo = "age1" }},
 		{"changes", Warn, `refused the last change of "app/"`, 3, measures(`change_state{prefix="app/",state="refused"} 1`)},

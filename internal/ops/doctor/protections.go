@@ -73,16 +73,11 @@ func auditOf(n node) State {
 		return Failing
 	case s.AuditLog != nil:
 		return onIf(*s.AuditLog)
-	case len(s.AuditReads) > 0 || n.series["fencekv_audit_lines_dropped_total"] != nil: // the signs of an older build
-		return On
 	}
 	return Unknown
 }
 
 func auditReadsOf(s *wire.Status) State {
-	if len(s.AuditReads) > 0 && s.AuditLog == nil { // an older build doesn't look for keys
-		return Unknown
-	}
 	covering := len(s.AuditReads)
 	for _, problem := range s.SettingProblems {
 		if problem.Problem == wire.SettingNoKey {

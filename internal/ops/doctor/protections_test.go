@@ -33,10 +33,7 @@ func TestProtections(t *testing.T) {
 		}},
 		{"on unknown off on, plain off", func(_ *node, s *wire.Status) { s.AppliedIndex, s.AccessControl, s.AuditLog = 0, false, new(false) }},
 		{"unknown unknown unknown unknown unknown", func(n *node, _ *wire.Status) { n.Status = nil }},
-		// Nodes of 0.5.0.
 		{"on on off on, plain unknown", func(*node, *wire.Status) {}},
-		{"on on off on, plain on", func(_ *node, s *wire.Status) { s.AuditReads = []string{"a/"} }},
-		{"on on off on, plain on, no reads", func(n *node, _ *wire.Status) { measures("audit_lines_dropped_total 0")(n) }},
 	} {
 		nodes := healthy(now)
 		c.change(&nodes[0], nodes[0].Status)

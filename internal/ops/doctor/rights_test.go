@@ -50,7 +50,7 @@ func TestAdviceNamesMissingRights(t *testing.T) {
 		{`read right on "s/".`, measures(`job_problem{lock="s/job",problem="overdue"} 1`)},
 		{`admin right on "s/".`, measures(`job_problem{lock="s/",problem="overrun"} 1`)},
 		{"\nRaising the quota needs the admin right on the whole store.", measures(`prefix_keys{prefix="cfg/"} 5`, `prefix_keys_limit{prefix="cfg/"} 5`)},
-		{"write right", filled(wire.Counts{Keys: 1}, nil)},
+		{"write right", filled(wire.Counts{Keys: 1}, &wire.Sizes{Keys: fullSize})},
 		{"Setting a quota needs the admin right", filled(wire.Counts{Fences: 1}, &wire.Sizes{Fences: fullSize})},
 		{"Changing the retention needs the admin right", filled(wire.Counts{}, &wire.Sizes{Retained: fullSize})},
 		{"`fencekv locks revoke` needs the admin right", filled(wire.Counts{Waiters: 1}, &wire.Sizes{Waiters: fullSize})},
@@ -63,7 +63,6 @@ func TestAdviceNamesMissingRights(t *testing.T) {
 		{"members right", func(n *node) { n.Status.EncryptedTo = strings.TrimPrefix(n.Name, "n1") }},
 		{"access right", func(n *node) { n.Member.Voter = n.Name == "n1" }},
 		{"access right", expiring(wire.Expiry{})},
-		{"audit right", func(n *node) { n.Status.Expiring = nil }},
 		{"restore,access rights", troubled(trouble.Unrestored)},
 	} {
 		if got := adviceFor(c.change, onCall); !strings.Contains(got, c.want) || !strings.Contains(got, "ask somebody") {
