@@ -99,8 +99,7 @@ func IfUnchanged(prefix string, since uint64) WriteOption {
 
 var errUnchanged = errors.New("client: IfUnchanged is only for Txn and Rollback")
 
-// IfConfigUnchanged is IfUnchanged without the keys that expire, see [TreeKey.Leased]. They still count
-// below cluster level 3, and nodes before 0.4.0 refuse a Txn with this option.
+// IfConfigUnchanged is IfUnchanged without the keys that expire, see [TreeKey.Leased]. It needs cluster level 3.
 func IfConfigUnchanged(prefix string, since uint64) WriteOption {
 	return func(o *writeOptions) {
 		o.unchanged = append(o.unchanged, wire.Unchanged{Prefix: prefix, Since: since, IgnoreLeased: true})
@@ -112,11 +111,11 @@ func IfConfigUnchanged(prefix string, since uint64) WriteOption {
 func PartOf(change string) WriteOption { return func(o *writeOptions) { o.partOf = change } }
 
 // AsRollback says that a Txn writes earlier values back. It may exceed a quota if each is the one from before
-// its key's last change. It has no effect below cluster level 3, and nodes before 0.4.0 refuse it.
+// its key's last change. It needs cluster level 3.
 func AsRollback() WriteOption { return func(o *writeOptions) { o.rollback = true } }
 
 // Only makes a Rollback undo just the changes of some revisions, and keep all others. Pass 0 as its revision.
-// It returns a [RevisionMismatchError] if a later change has written one of their keys. Nodes before 0.5.0 refuse it.
+// It returns a [RevisionMismatchError] if a later change has written one of their keys.
 // A later Only replaces an earlier one, so pass all revisions at once.
 func Only(revisions ...uint64) WriteOption {
 	return func(o *writeOptions) { o.only = append([]uint64{}, revisions...) }

@@ -85,7 +85,7 @@ type DecisionFilter struct {
 	After       *uint64       // only those with a higher Seq
 	Before      uint64        // only those with a lower Seq
 	OldestFirst bool
-	Late        bool // only late writes; nodes before 0.5.0 refuse it
+	Late        bool // only late writes
 }
 
 // Decisions returns one page of the refused writes and of what happened to locks. It accepts Limit and Stale.

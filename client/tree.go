@@ -16,7 +16,6 @@ type Tree struct {
 	Revision uint64
 	Keys     map[string]TreeKey
 	// StoreID says which store the keys come from. Revisions of different stores can't be compared.
-	// It is empty if the node runs an older release.
 	StoreID string
 	// Held has the revisions of the changes that a [Gate] has kept out, because your program is not admitted
 	// to them yet.
@@ -34,7 +33,7 @@ type TreeKey struct {
 	Revision    uint64 // when the value was written; pass it to AtRevision
 	Version     uint64 // counts the writes to the key
 
-	// Leased says that the key expires, so it is not configuration. Nodes before 0.4.0 never say so.
+	// Leased says that the key expires, so it is not configuration.
 	Leased bool
 	// Missing says that the store lacks the key, and that only [KeepLeased] keeps it in the Tree.
 	Missing bool

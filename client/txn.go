@@ -41,8 +41,8 @@ func (o Op) WithContentType(contentType string) Op {
 }
 
 // WithKind says what the value of a PutOp is in the document of its tree: "string", "number", "boolean" or
-// "date", or the TreeKey.Kind of an earlier value. It has no effect below cluster level 3, and nodes before
-// 0.4.0 refuse it. From level 4 on, a put without a kind keeps the type of its key if the text fits.
+// "date", or the TreeKey.Kind of an earlier value. It needs cluster level 3.
+// From level 4 on, a put without a kind keeps the type of its key if the text fits.
 func (o Op) WithKind(kind string) Op {
 	o.valueKind = kind
 	return o
@@ -107,7 +107,7 @@ func (c *Client) CheckUndo(ctx context.Context, resource string, ops []Op, optio
 }
 
 // CheckPart is like CheckKinds for one part of a change, but limits apply to the sum of the parts. Pass the
-// Trial of each result to the next call. Nodes before 0.4.0 refuse it.
+// Trial of each result to the next call.
 func (c *Client) CheckPart(ctx context.Context, resource string, ops []Op, trial wire.Trial, options ...WriteOption) (*wire.Refusals, error) {
 	opts := collectOptions(options)
 	opts.trial = &trial

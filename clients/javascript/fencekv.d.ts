@@ -13,7 +13,7 @@ export class Client {
 
   /**
    * The ID of the store that the client last read from or wrote to. Revisions of different stores
-   * can't be compared. Nodes of older releases name none.
+   * can't be compared.
    */
   readonly storeId: string | undefined;
 
@@ -352,7 +352,7 @@ export type Op = { key: string; ifRevision?: number; ifExists?: boolean } & (
     op: "put";
     value: string | Uint8Array;
     contentType?: string;
-    /** What the value is in its tree's document, such as "number". Nodes before 0.4.0 refuse it. */
+    /** What the value is in its tree's document, such as "number". */
     kind?: string;
   }
   | { op: "delete" | "check" }
@@ -573,7 +573,7 @@ export interface Version {
   revision: number;
   version: number;
   deleted?: boolean;
-  /** The key expires. Nodes before 0.4.0 don't say so. */
+  /** The key expires. */
   leased?: boolean;
   /** This delete is an expiry, and not a release. */
   expired?: boolean;

@@ -185,7 +185,7 @@ func TestRequestsAboveTheLevel(t *testing.T) {
 		c.fencekv("put app/a old", "", 0, "")
 		c.fencekv("put app/a new", "", 0, "")
 		for _, line := range []string{"apply - app/", "put app/a 1 --type string", "rollback app/ --yes"} {
-			c.fencekv(line, `a: "1"`, wire.ExitUsage, "needs cluster level 3.*fencekv upgrade finalize")
+			c.fencekv(line, `a: "1"`, wire.ExitServer, "needs cluster level 3.*fencekv upgrade finalize")
 		}
 		c.fencekv("get app/a", "", 0, "^new")
 		c.fencekv("rollback app/a --yes", "", 0, "")

@@ -1133,7 +1133,7 @@ paths:
           schema: {type: string, enum: [asc, desc]}
         - name: late
           in: query
-          description: Only late writes. Nodes before 0.5.0 refuse it.
+          description: Only late writes.
           allowEmptyValue: true
           schema: {type: boolean}
       responses:
@@ -2941,7 +2941,7 @@ components:
           type: boolean
           description: >-
             It writes earlier values back, and may exceed a quota if each is the one from before its
-            key's last change. It has no effect below level 3.
+            key's last change. It needs cluster level 3.
         trial: {$ref: '#/components/schemas/Trial'}
 
     Unchanged:
@@ -2953,7 +2953,7 @@ components:
         since: {type: integer, format: int64, description: A revision at which you read the tree.}
         ignoreLeased:
           type: boolean
-          description: Leave out the keys that expire. It has no effect below cluster level 3.
+          description: Leave out the keys that expire. It needs cluster level 3.
 
     TxnOp:
       description: >-
@@ -2976,7 +2976,7 @@ components:
               description: >-
                 What the value is in the document of its tree: `string`, `number`, `boolean`, `date`
                 or `json`. `/1` after it says that the last slash of the key is part of a name, `/2`
-                the one before. It has no effect below cluster level 3. From level 4 on, a put without it
+                the one before. It needs cluster level 3. From level 4 on, a put without it
                 keeps the type of its key if the text fits.
 
     TxnResult:
@@ -3125,7 +3125,7 @@ components:
           description: >-
             Instead of `to`: roll back just these revisions' changes, at most 100, with all their
             parts. It gets `revision_mismatch` if a later change has written one of their keys, unless
-            that key has its old value again. Nodes before 0.5.0 refuse it.
+            that key has its old value again.
         ifUnchangedSince:
           type: integer
           format: int64
@@ -3808,7 +3808,7 @@ components:
             trees:
               type: array
               items: {$ref: '#/components/schemas/FollowedTree'}
-              description: The prefixes with consumers or an unfinished rollout, the worst first. Absent before 0.4.0.
+              description: The prefixes with consumers or an unfinished rollout, the worst first.
             moreTrees: {type: integer, format: int64, description: How many are beyond the limit.}
             causes:
               type: array
@@ -4997,10 +4997,10 @@ components:
           type: array
           items: {type: string}
           description: The prefixes whose reads the node writes to its audit log. The empty one covers all keys.
-        auditLog: {type: boolean, description: Whether the node has an audit log. Nodes before 0.6.0 leave it out.}
+        auditLog: {type: boolean, description: Whether the node has an audit log.}
         settingProblems: {type: array, items: {$ref: '#/components/schemas/SettingProblem'}}
         foundsAlone: {type: boolean, description: The node is one of several members and would found a new cluster if it lost its data.}
-        encrypted: {type: boolean, description: Whether the data directory is encrypted. Absent before 0.6.0.}
+        encrypted: {type: boolean, description: Whether the data directory is encrypted.}
         encryptedTo: {type: string, description: The public key of the key that opens the data directory. Absent if that is not encrypted.}
 
     SettingProblem:
@@ -5052,7 +5052,7 @@ components:
         requestBytes: {type: integer, format: int64}
 
     Sizes:
-      description: What uses the `bytes` of `counts`. It is absent before 0.9.0.
+      description: What uses the `bytes` of `counts`.
       type: object
       required: [keys, retained, fences, waiters]
       properties:

@@ -57,7 +57,7 @@ type Status struct {
 	RequestWindow int64    `json:"requestWindowMs"` // for how long the resend of a new request does not run again
 	ClockMs       int64    `json:"clockMs"`
 	Counts        Counts   `json:"counts"`
-	Sizes         *Sizes   `json:"sizes,omitempty"` // nil before 0.9.0
+	Sizes         *Sizes   `json:"sizes,omitempty"`
 	Settings      Settings `json:"settings"`
 	Limits        Limits   `json:"limits"`
 	FreeSpace     uint64   `json:"freeSpace"`   // bytes for the data directory; 0 if the node does not check
@@ -79,7 +79,7 @@ type Status struct {
 	WallClock         WallClock        `json:"wallClock"`
 	CertificateEndsMs map[string]int64 `json:"certificateEndsMs,omitempty"` // Unix time, for the ports http and raft
 
-	Expiring      []Expiry `json:"expiring,omitzero"`       // the first 20 credentials that need a renewal; nil without access control, and from older builds
+	Expiring      []Expiry `json:"expiring,omitzero"`       // the first 20 credentials that need a renewal; nil without access control
 	ExpiringCount int      `json:"expiringCount,omitempty"` // all of them
 
 	Troubles []Trouble `json:"troubles,omitempty"`
@@ -87,7 +87,7 @@ type Status struct {
 	// AuditReads are the prefixes whose reads this node writes to its audit log. The empty one covers all keys.
 	AuditReads []string `json:"auditReads,omitempty"`
 
-	// AuditLog says whether the node has an audit log. Nodes before 0.6.0 leave it out.
+	// AuditLog says whether the node has an audit log.
 	AuditLog *bool `json:"auditLog,omitempty"`
 
 	// SettingProblems are the settings that don't protect what they seem to.
@@ -99,7 +99,7 @@ type Status struct {
 	// EncryptedTo is the public key of the key that opens the node's data directory. It is empty for a plain one.
 	EncryptedTo string `json:"encryptedTo,omitempty"`
 
-	// Encrypted says whether the data directory is. Nodes before 0.6.0 leave it out.
+	// Encrypted says whether the data directory is.
 	Encrypted *bool `json:"encrypted,omitempty"`
 }
 
@@ -148,7 +148,7 @@ type ShortStatus struct {
 	ClockMs  int64  `json:"clockMs"`
 	Limits   Limits `json:"limits"`
 	Floor    uint64 `json:"floor"`           // 0 until the first restore
-	Level    uint64 `json:"level,omitempty"` // of the cluster; nodes before 0.4.0 leave it out
+	Level    uint64 `json:"level,omitempty"` // of the cluster
 
 	// Encrypted is as in Status. Only callers who may back up or restore get it.
 	Encrypted *bool `json:"encrypted,omitempty"`

@@ -13,7 +13,6 @@ type Decision struct {
 	Reason  string   `json:"reason,omitempty"`
 	Names   []string `json:"names,omitempty"` // principals, credentials or members that changed
 
-	// Nodes before 0.5.0 set neither.
 	Write bool `json:"write,omitempty"` // Op changes keys or fences, so a token is the one that the caller sent
 	Late  bool `json:"late,omitempty"`  // a write was refused, because its token was not valid for the key
 

@@ -241,7 +241,7 @@ type RolloutStatus struct {
 
 	Blocked bool `json:"blocked,omitempty"` // only consumers that are Unrelated hold the unfinished rollout up
 
-	// Untested is nil if a consumer fails and the unfinished rollout is to blame, or if the node is older than 0.10.0.
+	// Untested is nil if a consumer fails and the unfinished rollout is to blame.
 	Untested *Untested `json:"untested,omitempty"`
 
 	// Cures says that the rollout is stuck, and that a service which was sick before has passed only with its change.
@@ -264,7 +264,7 @@ type Rollouts struct {
 	Rollouts []Rollout `json:"rollouts"` // stuck ones first
 	More     int64     `json:"more"`     // how many are beyond the limit
 
-	Trees     []FollowedTree `json:"trees,omitzero"`      // the worst first; nil only from a node before 0.4.0
+	Trees     []FollowedTree `json:"trees,omitzero"`      // the worst first
 	MoreTrees int64          `json:"moreTrees,omitempty"` // how many are beyond the limit
 	Causes    []Cause        `json:"causes,omitempty"`    // as in RolloutStatus, for all trees
 

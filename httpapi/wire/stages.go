@@ -69,7 +69,7 @@ type StageProgress struct {
 	Untried *UntriedKeys `json:"untried,omitempty"` // nil if there are none, or consumers are still held back
 	Trials  *Trials      `json:"trials,omitempty"`  // nil below cluster level 6
 
-	Audience *Audience `json:"audience,omitempty"` // nil without an unfinished rollout, or from a node before 0.9.0
+	Audience *Audience `json:"audience,omitempty"` // nil without an unfinished rollout
 }
 
 // Audience describes the consumers to which the change of an unfinished rollout makes a difference, as far as that
@@ -129,7 +129,7 @@ type Survivors struct {
 	Reports []uint64 `json:"reports,omitempty"` // for each process, the revision at which its report was created
 	Stopped string   `json:"stopped,omitempty"` // name of the first consumer that the change may have made stop
 
-	// Processes counts all that have had the change, also those that have ended. It is 0 from a node before 0.9.0.
+	// Processes counts all that have had the change, also those that have ended.
 	Processes int64 `json:"processes,omitempty"`
 }
 

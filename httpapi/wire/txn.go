@@ -15,8 +15,7 @@ type Txn struct {
 
 	Unchanged []Unchanged `json:"unchanged,omitempty"` // with any of them, Ops may be empty
 
-	// Nodes before 0.4.0 refuse these.
-	Rollback bool   `json:"rollback,omitempty"` // it writes earlier values back; no effect below cluster level 3
+	Rollback bool   `json:"rollback,omitempty"` // it writes earlier values back; needs cluster level 3
 	Trial    *Trial `json:"trial,omitempty"`    // only in a dry run
 }
 
@@ -41,8 +40,7 @@ type Unchanged struct {
 	Prefix string `json:"prefix"`
 	Since  uint64 `json:"since"`
 
-	// IgnoreLeased leaves out the keys that expire. It has no effect below cluster level 3, and nodes
-	// before 0.4.0 refuse it.
+	// IgnoreLeased leaves out the keys that expire. It needs cluster level 3.
 	// From level 5 on, it also leaves out the records of jobs.
 	IgnoreLeased bool `json:"ignoreLeased,omitempty"`
 }
@@ -57,8 +55,7 @@ type TxnOp struct {
 	ContentType string  `json:"contentType,omitempty"`
 	Value
 
-	// Kind says what the value is in the document of its tree, such as "number". It has no effect below
-	// cluster level 3, and nodes before 0.4.0 refuse it.
+	// Kind says what the value is in the document of its tree, such as "number". It needs cluster level 3.
 	Kind string `json:"kind,omitempty"`
 }
 

@@ -124,5 +124,5 @@ func (c *Chooser) confirmLocked(t Target, store string) {
 	}
 }
 
-// DifferentStores reports whether two store IDs are known and differ. Nodes of older releases name none.
+// DifferentStores reports whether two store IDs are known and differ.
 func DifferentStores(a, b string) bool { return a != b && a != "" && b != "" }

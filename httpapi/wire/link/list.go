@@ -11,7 +11,7 @@ import (
 )
 
 // TypeList is the media type of a wire.List in the compact form. Unlike TypeTree, it has the same pages and
-// fields as JSON. Nodes before 0.4.0 respond with JSON.
+// fields as JSON.
 const TypeList = "application/vnd.fencekv.list"
 
 // AppendListHead appends all of page but its keys.

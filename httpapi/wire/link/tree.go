@@ -12,7 +12,7 @@ import (
 // over plain HTTP. A node may respond with JSON instead, and older ones always do.
 const TypeTree = "application/vnd.fencekv.tree"
 
-// TypeTree2 is like TypeTree, but each key is followed by its [TreeTraits]. Nodes before 0.4.0 respond with JSON.
+// TypeTree2 is like TypeTree, but each key is followed by its [TreeTraits].
 const TypeTree2 = TypeTree + "2"
 
 const (

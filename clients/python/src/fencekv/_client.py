@@ -385,7 +385,7 @@ class Client(Writer):
             since: Only the changes of the last so many seconds.
             after: Only those above this revision.
             before: Only those below this revision. Pass History.next to get the next page.
-            leased: Whether to include the keys that expire. By default, the node decides.
+            leased: Whether to include the keys that expire. By default, they are left out.
         """
         query = {"prefix": prefix or None, "after": after, "before": before, "limit": limit}
         query["leased"] = None if leased is None else str(leased).lower()

@@ -20,7 +20,7 @@ class Entry:
     version: int  # how often the key was written
     token: int  # the fencing token of the write, or 0
     deleted: bool = False  # only in the events of a watch
-    leased: bool = False  # the key expires; not set by get, or by nodes before 0.4.0
+    leased: bool = False  # the key expires; not set by get
     expired: bool = False  # this delete is an expiry, and not a release
     missing: bool = False  # only with keep_leased: the store lacks the key at the moment
 
@@ -53,8 +53,7 @@ class Tree(Mapping[str, Entry]):
     """The keys under a prefix, in order, as they were at one revision of the store.
 
     Attributes:
-        store_id: Says which store that is. Revisions of different stores can't be compared. It is
-            empty if the node runs an older release.
+        store_id: Says which store that is. Revisions of different stores can't be compared.
     """
 
     def __init__(self, entries: dict[str, Entry], revision: int, store_id: str = "") -> None:

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
@@ -178,7 +177,6 @@ func (a *accessApp) tryFetch(ctx context.Context, i wire.Issuer) {
 		check, err = c.CheckIssuer(ctx, i.Name)
 	}
 	switch {
-	case client.CodeOf(err) == wire.CodeRouteNotFound: // an older node
 	case err != nil:
 		cli.Notef(a.App, "%s is stored, but no node has tried to fetch its keys: %s\n", i.Name, term.Printable(err.Error()))
 	case check.Failure != "":

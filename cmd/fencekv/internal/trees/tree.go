@@ -41,7 +41,7 @@ func ReadAt(ctx context.Context, c *client.Client, prefix string, revision uint6
 	if err != nil {
 		return nil, cli.AsRefusal(err)
 	}
-	t := &Tree{prefix, make(tree.Tree, len(read.Keys)), tree.Tree{}, tree.Kinds{}, make(map[string]uint64, len(read.Keys)), read.Revision, read.StoreID, false}
+	t := &Tree{prefix, make(tree.Tree, len(read.Keys)), tree.Tree{}, tree.Kinds{}, make(map[string]uint64, len(read.Keys)), read.Revision, read.StoreID}
 	for key, k := range read.Keys {
 		key = strings.TrimPrefix(key, prefix)
 		t.Add(key, tree.Value{Data: k.Value, ContentType: k.ContentType, Position: cli.VersionName(k.Version)}, k.Kind, k.Leased)
