@@ -208,7 +208,7 @@ func (c *Client) pages(ctx context.Context, prefix string, options []ReadOption,
 			if page.AgeMs == nil { // not a stale read
 				next = append(next, AsOf(page.StoreRevision))
 			}
-			if grown {
+			if grown || asTree && page.tree == nil { // pages in JSON are short unless the node gets a limit
 				next = append(next, Limit(wire.MaxPage))
 			}
 			op = newList(prefix, next)
