@@ -16,11 +16,9 @@ groups:
           summary: "Cluster {{ $labels.cluster }} has no leader, or none of its nodes responds."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvNoLeader.md
 
-      # A leader of an older release does not report fencekv_can_commit.
       - alert: FencekvCannotCommit
         expr: |
           max by (cluster) (fencekv_can_commit) == 0
-          unless on (cluster) (fencekv_raft_leads == 1 unless fencekv_can_commit)
           unless on (cluster) ALERTS{alertname="FencekvNoLeader", alertstate="firing"}
         for: 90s
         labels:
@@ -260,14 +258,8 @@ groups:
           summary: "{{ $labels.instance }} serves a network with --insecure-allow-plaintext."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvUnprotected.md
 
-      # The refusals count only on nodes before 0.5.0, which lack the first counter.
       - alert: FencekvLateWrites
-        expr: |
-          sum by (cluster) (
-            increase(fencekv_late_writes_total[10m])
-            or ignoring (code)
-            increase(fencekv_refusals_total{code=~"stale_owner|token_retired|token_not_issued"}[10m])
-          ) > 0
+        expr: sum by (cluster) (increase(fencekv_late_writes_total[10m])) > 0
         labels:
           severity: warning
         annotations:
