@@ -180,7 +180,8 @@ var bugs = []bug{
 	},
 	{
 		what: "no progress: a member on a thin line gets the same call again and again",
-		file: "cluster/transport/pulses.go", old: "s.deadline = t; s.pulses {", new: "s.deadline = t; false {",
+		file: "cluster/transport/pulses.go", old: "(*dialedStream) SetDeadline(time.Time) error { return nil }",
+		new: "(s *dialedStream) SetDeadline(t time.Time) error { return s.Conn.SetDeadline(t) }",
 	},
 	{
 		what: "no progress: a leader stays although nobody can dial it",
