@@ -11,11 +11,12 @@ import (
 // dropForeignLock forgets the inherited lock and its token if the context leads to another store. outer is the
 // run as it was before selectContext.
 //
+// Only fencekv lock is known to have its token from FENCEKV_ADDR. A script may have acquired one with the context.
+//
 // Two addresses can name one cluster, so both are asked. In doubt the token stays: another store only refuses
 // it, whereas a command without it could overwrite a newer holder's work.
 func dropForeignLock(a, outer *App, cmd *cobra.Command) {
-	_, hasToken := a.LookupEnv(EnvFenceToken)
-	hasLock := hasToken || a.Env(EnvLock) != ""
+	hasLock := a.Env(EnvLock) != "" && a.Env(EnvFenceToken) != ""
 	hasMoved := outer.Env(EnvAddr) != "" && outer.Env(EnvAddr) != a.Env(EnvAddr)
 	if !hasLock || !hasMoved || ImpactOf(cmd) == impactRead {
 		return

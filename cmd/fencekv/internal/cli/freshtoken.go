@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -18,6 +19,9 @@ import (
 type unfencedError string
 
 func (e unfencedError) Error() string { return string(e) }
+
+// envOuterLocks has the locks around that of EnvLock, one in each line. It counts only together with EnvLock.
+const envOuterLocks = "FENCEKV_OUTER_LOCKS"
 
 const (
 	withoutToken = "env -u " + EnvFenceToken
@@ -54,12 +58,12 @@ func (a *App) CheckEmptyToken() error {
 // CheckLock refuses a write to resource unless the command's token and the fencekv lock around it fit that.
 // Every command that writes with a token calls it first.
 func (a *App) CheckLock(resource string) error {
-	lock := a.Env(EnvLock)
 	if a.Flags.Token == 0 {
 		if isOn(a.Flags.running, "dry-run") {
 			return nil
 		}
-		if err := a.CheckEmptyToken(); err != nil || !overlaps(lock, resource) {
+		lock := a.lockOver(resource)
+		if err := a.CheckEmptyToken(); err != nil || lock == "" {
 			return err
 		}
 		return unfencedError(fmt.Sprintf("this command runs under the lock %q, but has no token for %s. Nothing was changed\n"+
@@ -67,6 +71,7 @@ func (a *App) CheckLock(resource string) error {
 			lock, term.Printable(resource), EnvFenceToken, withoutLock))
 	}
 	// The store would refuse this too, but it doesn't always know the name of the lock.
+	lock := a.Env(EnvLock)
 	inherited := lock != "" && a.Env(EnvFenceToken) == wire.FormatNumber(a.Flags.Token)
 	if inherited && !fsm.Covers(lock, resource) {
 		return unfencedError(fmt.Sprintf("the lock %q does not cover %s\n"+
@@ -77,9 +82,41 @@ func (a *App) CheckLock(resource string) error {
 	return nil
 }
 
-// overlaps reports whether a lock, which may be empty, has keys in common with resource.
-func overlaps(lock, resource string) bool {
-	return lock != "" && (fsm.Covers(lock, resource) || fsm.Covers(resource, lock))
+// locks returns the names of each fencekv lock around this command, the innermost first.
+func (a *App) locks() []string {
+	if a.Env(EnvLock) == "" {
+		return nil
+	}
+	return strings.FieldsFunc(a.Env(EnvLock)+"\n"+a.Env(envOuterLocks), func(r rune) bool { return r == '\n' })
+}
+
+// LockVariables returns what a command inherits from a lock that this one has taken.
+func (a *App) LockVariables(lock string, token uint64) []string {
+	variables := []string{EnvLock + "=" + lock, EnvFenceToken + "=" + wire.FormatNumber(token)}
+	if outer := a.locks(); len(outer) > 0 || a.Env(envOuterLocks) != "" {
+		variables = append(variables, envOuterLocks+"="+strings.Join(outer, "\n"))
+	}
+	return variables
+}
+
+// lockOver returns a lock around this command that has keys in common with resource, or "".
+func (a *App) lockOver(resource string) string {
+	for _, lock := range a.locks() {
+		if fsm.Covers(lock, resource) || fsm.Covers(resource, lock) {
+			return lock
+		}
+	}
+	return ""
+}
+
+// CheckRegistration is CheckLock for register. Under a lock that covers its key, it could only write once that is lost.
+func (a *App) CheckRegistration(key string) error {
+	lock := a.lockOver(key)
+	if err := a.CheckEmptyToken(); err != nil || lock == "" {
+		return err
+	}
+	return unfencedError(fmt.Sprintf("this command runs under the lock %q, so it could register %s only after that is lost. Nothing was changed\n"+
+		"Give the lock a --lease-key instead, or register a name outside of it.", lock, term.Printable(key)))
 }
 
 // CheckTTL is CheckLock for a put with a TTL, which always takes a fresh token.
@@ -87,9 +124,8 @@ func (a *App) CheckTTL(ctx context.Context, c *Caller, key string) error {
 	if err := a.CheckEmptyToken(); err != nil {
 		return err
 	}
-	lock := a.Env(EnvLock)
-	isCovered := overlaps(lock, key)
-	if lock == "" && a.Flags.Token != 0 { // the script has exported a token, and only the fence tells of its lock
+	isCovered := a.lockOver(key) != ""
+	if a.Env(EnvLock) == "" && a.Flags.Token != 0 { // the script has exported a token, and only the fence tells of its lock
 		found, err := c.fencing(ctx, key)
 		if err != nil {
 			return err

@@ -88,8 +88,8 @@ func txnBody(a *cli.App, path string) ([]byte, error) {
 	if _, given := body["tokens"]; given {
 		return text, nil
 	}
-	if a.Flags.Token == 0 {
-		return text, a.CheckEmptyToken()
+	if err := a.CheckEmptyToken(); err != nil {
+		return nil, err
 	}
 	var ops []wire.TxnOp
 	_ = json.Unmarshal(body["ops"], &ops) // the store explains what is wrong with them
@@ -100,6 +100,9 @@ func txnBody(a *cli.App, path string) ([]byte, error) {
 		if err := a.CheckLock(op.Key); err != nil {
 			return nil, err
 		}
+	}
+	if a.Flags.Token == 0 {
+		return text, nil
 	}
 	if body["tokens"], err = json.Marshal([]uint64{a.Flags.Token}); err != nil {
 		return nil, err

@@ -188,10 +188,8 @@ func lock(a *cli.App, cmd *cobra.Command, cfg lockConfig) error {
 		return cli.ExitWith(a, code, fmt.Errorf("lock %s: the command was not started: %w", h.cfg.name, err))
 	}
 	environ := tokens.Environ(slices.Concat(a.Environ, a.Flags.Variables(c.AuthToken())))
-	code, err := h.run(cmd.Context(), path, slices.Concat(environ, slotVariables(h.lease), h.runVariables(), forDatabases, []string{ // the last value of a variable counts
-		cli.EnvLock + "=" + h.cfg.name,
-		cli.EnvFenceToken + "=" + wire.FormatNumber(h.lease.Token()),
-	}))
+	ofLock := a.LockVariables(h.cfg.name, h.lease.Token())
+	code, err := h.run(cmd.Context(), path, slices.Concat(environ, slotVariables(h.lease), h.runVariables(), forDatabases, ofLock)) // the last value of a variable counts
 	if err != nil {
 		return cli.ExitWith(a, code, err)
 	}

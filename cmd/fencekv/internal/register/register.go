@@ -136,6 +136,10 @@ func (c config) validate(cmd *cobra.Command) error {
 }
 
 func register(ctx context.Context, a *cli.App, cfg config) error {
+	key := wire.RegisteredKey(cfg.name, []byte(cfg.value))
+	if err := a.CheckRegistration(key); err != nil {
+		return failure(a, err)
+	}
 	c, err := a.Caller()
 	if err != nil {
 		return failure(a, err)
@@ -145,7 +149,7 @@ func register(ctx context.Context, a *cli.App, cfg config) error {
 		follow.Check(cfg.check).WarnOfScriptFlaws(a, "--check")
 	}
 	proc.ReapOrphans()
-	l := &listing{app: a, client: c.Client, cfg: cfg, key: wire.RegisteredKey(cfg.name, []byte(cfg.value))}
+	l := &listing{app: a, client: c.Client, cfg: cfg, key: key}
 	if len(cfg.argv) == 0 {
 		l.keep(ctx)
 		return nil
