@@ -17,7 +17,8 @@ type intendedBreak struct {
 	changelog string   // words from its entry in the changelog
 	names     []string // what TestNames finds. A star stands for any text
 	edits     []edit   // the upgrade step, as it applies to the pages and tests of the release
-	tests     []string // files of the release that test only what is gone
+	files     []string // of the release, which test only what is gone
+	tests     []string // the same for single tests in Go
 }
 
 // breaks is the one list of intended breaks. Each release begins with an empty one.
@@ -37,6 +38,7 @@ var breaks = []intendedBreak{
 			"field Changed.key", "field Changed.version", "field Changed.created",
 			"json oldest", "json logStore", "json externalTokens", "json olderNodes", "go ./httpapi/wire.Rollout.OlderNodes: removed",
 		},
+		edits: []edit{{"docs/ten-minutes/curl.md", `,"oldest":1}`, "}"}},
 	},
 	{
 		changelog: "Used a deprecated Go name, `tree.LoadExact` or `tree.WriteTyped`",
@@ -51,6 +53,62 @@ var breaks = []intendedBreak{
 				"Status.LogStore", "Enforcement.RequestID", "Lock*.RequestID", "Waiter.RequestID",
 				"Decision.Count", "Facts.Count", "Problem.Count", "*.Fingerprint", "*.Remaining"),
 		),
+		edits: []edit{
+			{"client/tree/parse_test.go", "tree.LoadExact(", "tree.Reader{Files: tree.ExactValues}.Load("},
+			{"client/tree/write_test.go", "tree.WriteTyped(", "tree.Write("}, // so that the file compiles
+		},
+		files: []string{"client/deprecated_test.go", "client/test/deprecated_test.go"},
+		tests: []string{"TestWriteTyped"},
+	},
+	{
+		changelog: "Set `FENCEKV_COMPAT` to 0.2, 0.3, 0.4 or 0.5",
+		edits: []edit{
+			{"client/test/history_test.go", `"github.com/fencekv/fencekv/internal/compat"`, ""},
+			{"client/test/history_test.go", `t.Setenv(compat.Variable, "0.3")`, ""},
+			{"clients/java/src/test/java/io/fencekv/Programs.java", ".filter(Compat::hasAtomicBatches)", ""},
+		},
+		files: []string{"client/tree/compat_test.go"},
+	},
+	{
+		changelog: "Used nodes, commands or clients of 0.10.0 or earlier",
+		edits:     []edit{{"client/login_test.go", `wire.CodeRouteNotFound, false, "too old"}`, `wire.CodeRouteNotFound, false, ""}`}},
+		tests:     []string{"TestConfigAtNodeWhoseLinksLackIt", "TestIncludeLeasedOnOlderNode"},
+	},
+	{
+		changelog: "in UTF-32, or in UTF-16 without a byte order mark",
+		edits: []edit{
+			{"clients/python/tests/test_access.py", `, "utf-32-le", "utf-32-be":`, ":"},
+			{"clients/python/tests/test_access.py", `for text in f"{secret}\r\n", `, `for text in f"\ufeff{secret}\r\n", `},
+			{"clients/java/src/test/java/io/fencekv/SettingsTest.java", `, "UTF-32LE", "UTF-32BE"`, ""},
+			{"clients/java/src/test/java/io/fencekv/SettingsTest.java", `List.of("", Character.toString(0xfeff))`, "List.of(Character.toString(0xfeff))"},
+		},
+	},
+	{
+		changelog: "Wrote with `--fence-token ''`",
+		edits: []edit{{
+			"test/system/testdata/guides/lock.sh",
+			`fencekv put other x $(span "--fence-token ''")`, "env -u FENCEKV_FENCE_TOKEN fencekv put other x",
+		}},
+	},
+	{
+		changelog: "Gave `put` or `publish` an empty file or empty standard input",
+		edits:     []edit{{"test/system/company_test.go", "webhook/key -   # fails", "webhook/key - --allow-empty   # fails"}},
+	},
+	{
+		changelog: "Go's `Collect` with a `Grace` of 0",
+		edits: []edit{
+			{"client/publish/test/drill_test.go", "CollectOptions{}", "CollectOptions{Grace: publish.NoGrace}"},
+			{"client/publish/test/stall_test.go", "CollectOptions{}", "CollectOptions{Grace: publish.NoGrace}"},
+			{"client/publish/test/publish_test.go", "CollectOptions{}", "CollectOptions{Grace: publish.NoGrace}"},
+			{"client/publish/test/publish_test.go", "CollectOptions{Dry:", "CollectOptions{Grace: publish.NoGrace, Dry:"},
+			{"client/publish/test/references_test.go", "CollectOptions{}", "CollectOptions{Grace: publish.NoGrace}"},
+			{"client/publish/test/references_test.go", "CollectOptions{Adopt:", "CollectOptions{Grace: publish.NoGrace, Adopt:"},
+			{"client/publish/test/random_test.go", "Grace: s.grace}", "Grace: s.grace + publish.NoGrace}"}, // that is -1 ns
+		},
+	},
+	{
+		changelog: "Repeated `issuer set` without `--keys` or `--ca`",
+		edits:     []edit{{"test/system/login_test.go", "--audience fencekv --ca bundle 2>", "--audience fencekv --keys none --ca bundle 2>"}},
 	},
 }
 
@@ -68,6 +126,7 @@ var privateEdits = []edit{
 	// Programs must accept the fields and values that a release adds. Its own tests don't.
 	{"test/kit/apicheck/check.go", "if Exempt(r.Method) {", "if true {"},
 	{"test/kit/harness/client.go", "d.DisallowUnknownFields()", ""},
+	{"client/tree/parse_test.go", "f.env:2: B has a zero byte", "f.env:2: has a zero byte"},
 }
 
 // If this fails, users upgrade without learning that their programs will break.
@@ -101,12 +160,12 @@ func upgradedRelease(t *testing.T) string {
 	edits := slices.Clone(privateEdits)
 	for _, b := range breaks {
 		edits = append(edits, b.edits...)
-		for _, file := range b.tests {
+		for _, file := range b.files {
 			check(t, os.Remove(filepath.Join(source, file)))
 		}
 	}
 	for _, e := range edits {
-		e.apply(t, source)
+		e.applyEverywhere(t, source)
 	}
 	return source
 }

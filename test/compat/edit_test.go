@@ -9,11 +9,23 @@ import (
 	"testing"
 )
 
-// edit replaces a text that occurs once in a file.
+// edit replaces a text in a file.
 type edit struct{ file, old, with string }
 
+// apply fails unless the text occurs once.
 func (e edit) apply(t *testing.T, source string) {
 	check(t, os.WriteFile(filepath.Join(source, e.file), e.result(t, source), 0o600))
+}
+
+// applyEverywhere is like apply, for a text that occurs at least once.
+func (e edit) applyEverywhere(t *testing.T, source string) {
+	path := filepath.Join(source, e.file)
+	text, err := os.ReadFile(path)
+	check(t, err)
+	if !strings.Contains(string(text), e.old) {
+		t.Fatalf("%s lacks %q: adapt the edit", e.file, e.old)
+	}
+	check(t, os.WriteFile(path, []byte(strings.ReplaceAll(string(text), e.old, e.with)), 0o600))
 }
 
 // result returns the edited file.

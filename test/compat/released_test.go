@@ -82,7 +82,11 @@ func runGoClientTests(t *testing.T, released string) {
 
 // goTest runs the tests of a package that match a pattern. They inherit the path of this build's binary.
 func goTest(t *testing.T, source, pkg, pattern string) {
-	command := exec.Command("go", "test", "-count=1", "-vet=off", "-timeout=20m", "-run", pattern)
+	var gone []string
+	for _, b := range breaks {
+		gone = append(gone, b.tests...)
+	}
+	command := exec.Command("go", "test", "-count=1", "-vet=off", "-timeout=20m", "-run", pattern, "-skip", anyOf(gone))
 	command.Dir, command.Env = filepath.Join(source, pkg), append(os.Environ(), "CGO_ENABLED=0", goFlags())
 	if output, err := command.CombinedOutput(); err != nil || bytes.Contains(output, []byte("no tests to run")) {
 		t.Errorf("the tests of %s in %s: %v\n%s", Last().Version, pkg, err, output)
