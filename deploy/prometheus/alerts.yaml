@@ -30,13 +30,13 @@ groups:
       # Nodes that each were bootstrapped alone may know nothing of each other. But they all lead.
       - alert: FencekvTwoClusters
         expr: |
-          sum by (cluster) (fencekv_troubles{kind=~"stray|other-cluster"}) > 0
+          sum by (cluster) (fencekv_troubles{kind=~"stray|other-cluster|differ"}) > 0
           or sum by (cluster) (fencekv_raft_leads) > 1
         for: 2m
         labels:
           severity: critical
         annotations:
-          summary: "The nodes of cluster {{ $labels.cluster }} are several clusters, which may grant the same locks."
+          summary: "The nodes of cluster {{ $labels.cluster }} are several clusters or have different contents, and may grant the same locks."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvTwoClusters.md
 
       # It doesn't wait, because a restart may end the last copy of the data.

@@ -252,7 +252,7 @@ func checkTroubles(c *Check, f *facts) string {
 		for _, t := range n.Status.Troubles {
 			// quorum and lag have asked the member itself, and disk-space reports a full disk.
 			if t.Kind != trouble.Member.Name && t.Kind != trouble.DiskFull.Name {
-				endangersData := trouble.IsSplit(t.Kind) || t.Kind == trouble.FilesLost.Name
+				endangersData := trouble.IsSplit(t.Kind) || t.Kind == trouble.FilesLost.Name || t.Kind == trouble.Differ.Name
 				c.add(failIf(endangersData), t.Advice, "On %s, for %s: %s.", n, span(millis(t.AgeMs)), t.Message)
 				for _, s := range troubleSteps[t.Kind] {
 					f.needs(s, wholeStore)

@@ -147,6 +147,9 @@ func TestChecks(t *testing.T) {
 		{"troubles", Fail, "fencekv backup", 1, func(n *node) {
 			n.Status.Troubles = []wire.Trouble{{Kind: trouble.FilesLost.Name, Advice: trouble.FilesLost.Advice}}
 		}},
+		{"troubles", Fail, "Start all voters", 1, func(n *node) {
+			n.Status.Troubles = []wire.Trouble{{Kind: trouble.Differ.Name, Advice: trouble.Differ.Advice}}
+		}},
 		{"troubles", Fail, "Keys that n1 holds: 7.", 1, func(n *node) {
 			n.Status.Troubles, n.Status.Counts.Keys = []wire.Trouble{{Kind: "stray"}}, 7
 		}},

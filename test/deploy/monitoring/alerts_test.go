@@ -45,6 +45,7 @@ func faults() map[string]fault {
 		"no metrics":          {"NoLeader critical", 3, "fencekv_", remove},
 		"node down":           {"NodeDown warning", 1, `"up"`, set(0)},
 		"second cluster":      {"TwoClusters critical", 1, "troubles.*(stray|other-cluster)", set(1)},
+		"voters differ":       {"TwoClusters critical", 1, "troubles.*differ", set(1)},
 		"emptied directory":   {"FilesLost critical", 1, "troubles.*files-lost", set(1)},
 		"two leaders":         {"TwoClusters critical", 1, "raft_leads", set(1)},
 		"partition":           {"NodeCutOff warning", 1, "has_leader", set(0)},
