@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"filippo.io/age"
@@ -190,12 +191,15 @@ func (b *backups) save(state *fsm.State, current time.Time) error {
 	if len(b.protection.Recipients) > 0 {
 		f.Path += backupdir.AgeExtension
 	}
-	if err := saveBackup(&f, state, b.protection, b.room); err != nil {
-		return err
-	}
 	keep := b.plan.Keep
 	if b.restoredSinceNewest(state) {
 		keep = max(keep, 2*keep) // the operator may want to try an older file next. The product can overflow
+	}
+	if err := saveBackup(&f, state, b.protection, b.room); err != nil {
+		if errors.Is(err, syscall.ENOSPC) && b.newest.Path != "" { // the operator may have lowered Keep to make room
+			err = errors.Join(err, b.removeOld(keep))
+		}
+		return err
 	}
 	b.newest, b.counted = f, false
 	b.log.Info("backup", "file", f.Path, "bytes", f.FileBytes)

@@ -43,6 +43,22 @@ func TestBackupLeavesTheMark(t *testing.T) {
 	}
 }
 
+// If this fails, a lower --backup-keep frees nothing, and backups never resume on a disk that they have filled.
+func TestLowerKeepMakesRoom(t *testing.T) {
+	s := newBackupStory(t)
+	disk := harness.NewDisk(t, 64)
+	s.plan.Dir = disk.Path()
+	s.at(0, "old@0")
+	s.at(60, "old@0", "old@60")
+	s.growBesideLog(filepath.Join(disk.Path(), "data"), 32<<20)
+	s.plan.Keep, s.now = 1, s.start.Add(2*s.plan.Interval)
+	s.step(t.Context(), s.store, 0)
+	left, _ := filepath.Glob(filepath.Join(disk.Path(), "*.fksnap"))
+	if s.status.Load().Failed == "" || len(left) != 1 || left[0] != s.newest.Path {
+		t.Errorf("after the failure %q, the backups are %q. Want only %s", s.status.Load().Failed, left, s.newest.Path)
+	}
+}
+
 // If this fails, --backup-keep cuts off a backup that a container has mounted as a single file.
 func TestPruningLeavesMountedBackupWhole(t *testing.T) {
 	s := newBackupStory(t)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/state/backupfile"
+	"github.com/fencekv/fencekv/internal/trouble"
 	"github.com/fencekv/fencekv/snapshot"
 )
 
@@ -20,10 +22,19 @@ import (
 type BackupProtection struct {
 	Recipients []*age.X25519Recipient // none for plain files
 	Marked     bool                   // the node encrypts its disk, see snapshot.WriteMarkedBackup
+	KeyIsLost  bool                   // the only recipient's key may be nowhere but in the node's memory
 }
 
 // BackupProtection returns how this node protects its backups.
-func (n *Node) BackupProtection() BackupProtection { return n.cfg.backupProtection() }
+func (n *Node) BackupProtection() BackupProtection {
+	p := n.cfg.backupProtection()
+	// A missing key file alone proves nothing, because it may have been a pipe.
+	if p.Marked && len(p.Recipients) == 1 && n.Troubles().Holds(trouble.FilesLost) {
+		_, err := os.Stat(n.cfg.Keys.Path())
+		p.KeyIsLost = err != nil
+	}
+	return p
+}
 
 func (c *Config) backupProtection() BackupProtection {
 	if c.Keys == nil {

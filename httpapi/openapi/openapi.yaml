@@ -1644,7 +1644,8 @@ paths:
         The download may break off, so check it with `fencekv verify`. Needs the right `backup`.
 
         A node that encrypts its disk or its scheduled backups sends an age file for the same keys.
-        For a plain file, send `Accept: application/octet-stream`, with no other type.
+        For a plain file, send `Accept: application/octet-stream`, with no other type. Only that
+        works at a node that has lost its only key file together with its data.
 
         A node sends two backups at a time.
       parameters:
@@ -1666,7 +1667,7 @@ paths:
             application/octet-stream:
               schema: {type: string, format: binary}
         default: {$ref: '#/components/responses/ReadProblem'}
-      x-codes: [image_newer]
+      x-codes: [cluster_conflict]
 
   /v1/restore:
     x-constant: RouteRestore
@@ -2662,7 +2663,7 @@ components:
       description: On a stale read, the time since the node was last known to be current.
       schema: {type: integer, format: int64}
     Fence-Recipients:
-      description: The public keys for which the node encrypts its backups, separated by commas.
+      description: The public keys for which the node encrypts its backups, separated by commas. It is `lost` if the node has lost its only key file together with its data.
       schema: {type: string}
     Fence-Request-Window-Ms:
       description: For how much longer a resend of a recorded request does not run again.

@@ -7,6 +7,9 @@ const (
 
 	// HeaderRecipients lists the public keys for which a node encrypts its backups, also on a plain one.
 	HeaderRecipients = "Fence-Recipients"
+
+	// RecipientsLost is the value of HeaderRecipients if the node has lost its key file together with its data.
+	RecipientsLost = "lost"
 )
 
 // In the header Prefer, these let a restore drop a protection that the backup's cluster had. They are no

@@ -91,6 +91,44 @@ func TestEmptiedDirectories(t *testing.T) {
 	expect(fresh, true, "acknowledged", "get", "last")
 }
 
+// If this fails, the rescue of a node's memory succeeds, and gives a file that nobody can open.
+func TestRescueAfterLossOfKey(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	key, rescue := filepath.Join(dir, "data.key"), filepath.Join(dir, "rescue.fksnap")
+	if output, err := harness.Command("access", "new-key", key); err != nil {
+		t.Fatal(err, output)
+	}
+	n := harness.Start(t, 1, "--encryption-key-file", key).Nodes[0]
+	harness.Decode[wire.Written](t, n.Put(t, "last", "acknowledged", nil))
+	backUp := func(flags ...string) (string, error) {
+		return harness.Command(append([]string{"backup", rescue, "--addr", n.Endpoint()}, flags...)...)
+	}
+	if err := os.Remove(key); err != nil {
+		t.Fatal(err)
+	}
+	if output, err := backUp(); err != nil {
+		t.Fatalf("only the key file is gone, like a pipe: %v\n%s", err, output)
+	}
+
+	if err := os.RemoveAll(n.Data()); err != nil {
+		t.Fatal(err)
+	}
+	harness.Await(t, "the node to notice", func() bool { return n.Metrics(t)[`troubles{kind="files-lost"}`] == 1 })
+	if output, err := backUp(); err == nil || !strings.Contains(output, "--recipient") {
+		t.Errorf("the command encrypts for the lost key: %v\n%s", err, output)
+	}
+	if a := n.Send(t, "GET", wire.RouteBackup, nil, nil); a.Problem().Code != wire.CodeClusterConflict {
+		t.Errorf("the download has the status %d", a.Status)
+	}
+	if output, err := backUp("--plain"); err != nil {
+		t.Fatal(err, output)
+	}
+	if output, err := harness.Command("get", "last", "--from-backup", rescue); err != nil || !strings.Contains(output, "acknowledged") {
+		t.Errorf("the rescued value: %v\n%s", err, output)
+	}
+}
+
 // If this fails, a node whose log was deleted or emptied refuses changes as long as locks are held, or loses
 // acknowledged writes at its next start.
 func TestLostLogIsRepaired(t *testing.T) {

@@ -53,10 +53,17 @@ func (h *Backups) Backup(w http.ResponseWriter, c *call.Call) error {
 	download := downloadWriter{w, http.NewResponseController(w)}
 	protection := h.Node.BackupProtection()
 	header := w.Header()
-	if len(protection.Recipients) > 0 {
+	wantsPlain := c.Header.Get("Accept") == wire.TypeBytes // as fencekv backup, which verifies it and then encrypts it
+	switch {
+	case protection.KeyIsLost && !wantsPlain:
+		return &problem.Problem{Code: wire.CodeClusterConflict, Detail: "this node has lost its key file together with its data, so perhaps " +
+			"nobody could open the backup. Use fencekv backup with --recipient, or ask for a plain one with Accept: " + wire.TypeBytes}
+	case protection.KeyIsLost:
+		header.Set(wire.HeaderRecipients, wire.RecipientsLost)
+	case len(protection.Recipients) > 0:
 		header.Set(wire.HeaderRecipients, protection.PublicKeys())
 	}
-	if c.Header.Get("Accept") == wire.TypeBytes { // as from fencekv backup, which verifies it and then encrypts it
+	if wantsPlain {
 		protection.Recipients = nil
 	}
 	contentType, extension := wire.TypeBytes, "fksnap"

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"filippo.io/age"
@@ -43,6 +44,10 @@ func (e *backupEncryption) looksEncrypted() bool {
 func (e *backupEncryption) choose(ctx context.Context, c *cli.Caller, announced []string) ([]*age.X25519Recipient, error) {
 	if e.plain || len(e.given) > 0 {
 		return e.given, nil
+	}
+	if slices.Contains(announced, wire.RecipientsLost) {
+		return nil, errors.New("the node has lost its key file together with its data, so perhaps nobody could open the backup\n" +
+			"Give a public key from fencekv access new-key with --recipient, or pass --plain.")
 	}
 	if len(announced) == 0 {
 		if !e.asked {
