@@ -115,7 +115,8 @@ func (f *layeredFleet) change(key, value string) {
 	f.try(f.instances...)
 }
 
-var advisedUndo = regexp.MustCompile(`(?m)^To undo.*: fencekv (.*)$`)
+// advisedUndo leaves out the flags of the connection, which each test adds by itself.
+var advisedUndo = regexp.MustCompile(`(?m)^To undo.*: fencekv (.*?)(?: --addr .*)?$`)
 
 // advice returns the commands that the status of a prefix advises to undo something.
 func (f *layeredFleet) advice(who *pipeline, prefix, pattern string) (commands []string) {
@@ -346,14 +347,14 @@ func TestEndNamesOverlappingRollout(t *testing.T) {
 	inLayeredFleet(t, func(f *layeredFleet) {
 		f.rollOut("cfg/prod/", "api: {workers: 2}")
 		team := f.onCall("team", "cfg/prod/api/")
-		team.run("rollout accept cfg/prod/api/", "", wire.ExitUsage, `fencekv rollout accept cfg/prod/ --revision \d+\n`)
+		team.run("rollout accept cfg/prod/api/", "", wire.ExitUsage, `fencekv rollout accept cfg/prod/ --revision \d+ --addr \S+ --auth-token-file .+\n`)
 		team.run("rollout status cfg/prod/api/", "", 0, `other rollout +rolling, revision \d+ of cfg/prod/\n`)
-		f.run("rollout abort cfg/dev/", "", wire.ExitUsage, `\Afencekv: cfg/dev/ has no running or stuck rollout[^\n]*\n[^\n]*fencekv history cfg/dev/\n\z`)
-		f.run("rollout abort cfg/", "", wire.ExitUsage, `fencekv rollout abort cfg/prod/ --revision \d+\n`)
+		f.run("rollout abort cfg/dev/", "", wire.ExitUsage, `\Afencekv: cfg/dev/ has no running or stuck rollout[^\n]*\n[^\n]*fencekv history cfg/dev/ --addr \S+ --auth-token-file .+\n\z`)
+		f.run("rollout abort cfg/", "", wire.ExitUsage, `fencekv rollout abort cfg/prod/ --revision \d+ --addr \S+ --auth-token-file .+\n`)
 		if _, err := f.admin.AbortRollout(f.t.Context(), "cfg/prod/api/", wire.EndRollout{Token: 1}); !strings.Contains(fmt.Sprint(err), `"cfg/prod/"`) {
 			f.t.Errorf("the route says %v", err)
 		}
 		out := team.run("rollout abort cfg/prod/api/", "", wire.ExitUsage, "The rollout of cfg/prod/ is rolling")
-		f.heals(f.pipeline, regexp.MustCompile(`rollout abort .*`).FindAllString(out, 1), map[string]string{"cfg/prod/api/workers": "1"})
+		f.heals(f.pipeline, regexp.MustCompile(`rollout abort \S+ --revision \d+`).FindAllString(out, 1), map[string]string{"cfg/prod/api/workers": "1"})
 	})
 }

@@ -136,11 +136,11 @@ func TestRefusedEditIsShown(t *testing.T) {
 		_, stop := s.consume()
 		s.run("apply - app/ --rollout", "name: good", 0, "")
 		s.run("put app/name bad --reason hurry", "", 0, "")
-		s.run("rollout status app/ --watch", "", wire.ExitRollout, `(?s)refused: 0 of 1.*last change +revision \d+ .*: hurry\n.*it doesn't start.*fencekv rollback app/ --only \d+\n`)
+		s.run("rollout status app/ --watch", "", wire.ExitRollout, `(?s)refused: 0 of 1.*last change +revision \d+ .*: hurry\n.*it doesn't start.*fencekv rollback app/ --only \d+ --addr [^\n]+\n`)
 		s.run("rollout status", "", wire.ExitRollout, `(?s)app/ +refused.*1 consumer fails since revision \d+ of app/`)
 		s.measures(`change_state{prefix="app/",state="refused"} 1`)
 		s.measures(`refusal_causes{prefix="app/",state="found"} 1`)
-		s.run("rollout abort app/", "", wire.ExitUsage, `(?s)no running or stuck rollout.*fencekv rollback app/ --only \d+\n`)
+		s.run("rollout abort app/", "", wire.ExitUsage, `(?s)no running or stuck rollout.*fencekv rollback app/ --only \d+ --addr [^\n]+\n`)
 
 		stop() // as one does that can't start
 		s.run("rollout status app/", "", wire.ExitRollout, "refused: 0 of 1 consumer healthy, 1 lost")

@@ -79,6 +79,6 @@ func TestFirstFailureFromEarlierReports(t *testing.T) {
 				s.t.Fatal(err)
 			}
 		}
-		s.run("rollout status app/", "", wire.ExitRollout, fmt.Sprintf("fencekv rollback app/ --only %d\n", bad))
+		s.run("rollout status app/", "", wire.ExitRollout, fmt.Sprintf("fencekv rollback app/ --only %d --addr ", bad))
 	})
 }

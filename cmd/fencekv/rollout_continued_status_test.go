@@ -111,7 +111,7 @@ func TestStatusOfUnattendedRollout(t *testing.T) {
 	refused.Rollout.Unattended, refused.Rollout.Obstacle = false, "its record is too old"
 	const (
 		status = "rollout status app/"
-		calm   = "\nNobody has to act. An abort, an accept or the next job still wins over the node\nTo follow it: .* --watch\n\\z"
+		calm   = "\nNobody has to act. An abort, an accept or the next job still wins over the node\nTo follow it: .* --watch --addr \\S+\n\\z"
 	)
 	inEmptyCompany(t, func(c *company) {
 		for _, test := range []struct {

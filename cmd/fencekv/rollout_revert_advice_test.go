@@ -33,7 +33,7 @@ func TestStatusAdvisesRevertAfterOutage(t *testing.T) {
 			`refused +\d+ +fails its health check: no database\n(.* waiting, held back +before \d+\n){3}`,
 			`stayed sick with it\nThe change is probably bad: the health check fails in 1 consumer with it, and passes without it\n.*\n` +
 				`To revert it: run apply --take-over with the files from before the change\n` +
-				`To undo it: fencekv rollout abort app/ --revision \d+\nTo replace it with a correction: .*\n\z`,
+				`To undo it: fencekv rollout abort app/ --revision \d+ --addr \S+\nTo replace it with a correction: .*\n\z`,
 		} {
 			c.fencekv("rollout status app/", "", wire.ExitRollout, want)
 		}

@@ -89,7 +89,7 @@ func TestCorrectionNamesShortcut(t *testing.T) {
 			}
 			time.Sleep(20 * time.Second)
 			<-j.done
-			shortcut := regexp.MustCompile(note + ".*cancel this run, and then run: fencekv (.*)").FindStringSubmatch(j.out.String())
+			shortcut := regexp.MustCompile(note + ".*cancel this run, and then run: fencekv (.*) --addr ").FindStringSubmatch(j.out.String())
 			if shortcut == nil {
 				s.t.Fatalf("there is no shortcut in:\n%s", &j.out)
 			}

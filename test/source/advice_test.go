@@ -18,6 +18,7 @@ var (
 	// printedCommand matches the words after "fencekv", up to the end of their clause.
 	printedCommand = regexp.MustCompile(`\bfencekv((?: +(?:[^\s,.;:)` + "`" + `]|[,.:][^\s])+)+)`)
 	textVerb       = regexp.MustCompile(`%(\[\d\])?[sqv]`)
+	quotingCall    = regexp.MustCompile(`^shell\.Command$|\.Advise$`)
 	plainWord      = regexp.MustCompile(`^[a-z][a-z'-]*$`)
 )
 
@@ -30,7 +31,7 @@ func adviceRule() rule {
 				continue
 			}
 			ast.Inspect(f.syntax, func(n ast.Node) bool {
-				if call, ok := n.(*ast.CallExpr); ok && types.ExprString(call.Fun) == "shell.Command" {
+				if call, ok := n.(*ast.CallExpr); ok && quotingCall.MatchString(types.ExprString(call.Fun)) {
 					return false
 				}
 				if field, ok := n.(*ast.KeyValueExpr); ok && fmt.Sprint(field.Key) == "Example" {

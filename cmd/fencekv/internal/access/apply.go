@@ -144,7 +144,7 @@ the others. See docs/setup/people.md for an issuer with groups.`,
 			}
 			cli.NoteLines(a.App, unlisted)
 			for _, name := range secrets.without {
-				cli.Notef(a.App, "%s has no secret or mapping, and gets no secret because it is not new. If it needs one, run: %s\n", name, secretCommand(name))
+				cli.Notef(a.App, "%s has no secret or mapping, and gets no secret because it is not new. If it needs one, run: %s\n", name, a.secretCommand(name))
 			}
 			if dry {
 				return nil

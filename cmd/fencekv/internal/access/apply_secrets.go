@@ -15,7 +15,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
 // secretPlan says which secrets access apply makes.
@@ -90,8 +89,8 @@ func (a *accessApp) makeSecrets(ctx context.Context, s secretPlan) error {
 	return nil
 }
 
-func secretCommand(principal string) string {
-	return shell.Command("fencekv access secret %s FILE", principal)
+func (a *accessApp) secretCommand(principal string) string {
+	return a.Flags.Advise("fencekv access secret %s FILE", principal)
 }
 
 func (a *accessApp) makeSecretAt(ctx context.Context, path, principal string) error {

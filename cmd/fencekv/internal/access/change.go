@@ -16,7 +16,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
 // changeAccess changes who may do what. It calls plan with the current state to get the change. If
@@ -113,7 +112,7 @@ const enabledAgain = "enabled again, but its old secrets and certificates stay v
 
 // adviseSecret says that a principal needs a secret. It is new, or enabledAgain.
 func (a *accessApp) adviseSecret(name, state string) {
-	cli.Notef(a.App, "%s is %s. Make a secret for it with: %s\n", name, state, secretCommand(name))
+	cli.Notef(a.App, "%s is %s. Make a secret for it with: %s\n", name, state, a.secretCommand(name))
 }
 
 // warnOfPrefix warns about a grant that covers less than most people mean: a single key, or a name with a *.
@@ -161,7 +160,7 @@ func accessUngrantCommand(a *accessApp) *cobra.Command {
 				}
 				had := rightsOn(p.Grants, prefix)
 				if taken = had & rights; taken == 0 {
-					return nil, fmt.Errorf("grant of %s on %s: %w\n%s lists its grants", name, place(prefix), cli.ErrNotFound, shell.Command("fencekv access show %s", name))
+					return nil, fmt.Errorf("grant of %s on %s: %w\n%s lists its grants", name, place(prefix), cli.ErrNotFound, a.Flags.Advise("fencekv access show %s", name))
 				}
 				p.Grants = withRights(p.Grants, prefix, had&^taken)
 				if isRevoked(&p) { // it would lose its secrets, too, and the next grant would enable it

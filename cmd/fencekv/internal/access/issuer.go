@@ -16,7 +16,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/text/shell"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -111,9 +110,9 @@ A list is replaced whole.`,
 			switch {
 			case len(issuer.Mappings)+len(issuer.Groups) > 0:
 			case issuer.SignOn != nil:
-				cli.Notef(a.App, "Nobody can sign in with it yet. Run: %s\n", shell.Command("fencekv access issuer map %s GROUP NAME --group", issuer.Name))
+				cli.Notef(a.App, "Nobody can sign in with it yet. Run: %s\n", a.Flags.Advise("fencekv access issuer map %s GROUP NAME --group", issuer.Name))
 			default:
-				cli.Notef(a.App, "Nobody can log in with it yet. Run: %s\n", shell.Command("fencekv access issuer map %s SUBJECT NAME", issuer.Name))
+				cli.Notef(a.App, "Nobody can log in with it yet. Run: %s\n", a.Flags.Advise("fencekv access issuer map %s SUBJECT NAME", issuer.Name))
 			}
 			return a.say(issuer, fmt.Sprintf("%s is the issuer %s, for the audience %s\n", issuer.Name, term.Printable(issuer.URL), term.Printable(audience)))
 		},

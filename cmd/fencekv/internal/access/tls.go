@@ -218,7 +218,7 @@ func initTLS(a *cli.App, dir string, nodes, clients []string, settings bool) err
 	if err != nil {
 		return err
 	}
-	return showServeLine(out, ca, dir, names, hosts, known > len(hosts))
+	return showServeLine(a, ca, dir, names, hosts, known > len(hosts))
 }
 
 // checkOneNode refuses a list of nodes, such as --peers takes, in the place of one node's hosts.
@@ -252,7 +252,8 @@ func warnOfHosts(a *cli.App, name string, hosts []string) {
 
 // showServeLine prints how to start the first of the new nodes. It joins a cluster if there are others, or
 // else it would found a second one.
-func showServeLine(out io.Writer, ca *authority.Authority, dir string, names []string, hosts map[string][]string, joins bool) error {
+func showServeLine(a *cli.App, ca *authority.Authority, dir string, names []string, hosts map[string][]string, joins bool) error {
+	out := a.Stdout
 	var peers []string
 	nodes := map[string]int{} // on each host
 	for _, name := range names {
@@ -275,7 +276,7 @@ func showServeLine(out io.Writer, ca *authority.Authority, dir string, names []s
 	cluster := shell.Command("--peers %s", strings.Join(peers, ","))
 	if joins {
 		cluster = shell.Command("--join URL --join-secret-file %s.secret", name)
-		fmt.Fprintf(out, "Make a secret for each new node, with: %s\n", shell.Command("fencekv access join-secret %s %s.secret", name, name))
+		fmt.Fprintf(out, "Make a secret for each new node, with: %s\n", a.Flags.Advise("fencekv access join-secret %s %s.secret", name, name))
 		fmt.Fprintln(out, "Then start it like this. URL is that of any node of the cluster:")
 	} else {
 		fmt.Fprintln(out, "Then start each node like this:")

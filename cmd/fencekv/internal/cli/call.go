@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
@@ -21,6 +23,8 @@ type Caller struct {
 	*client.Client
 	BodyArg  string // where curl reads the body, such as @FILE; if empty, the command line contains the body
 	Progress *term.Progress
+
+	running *cobra.Command // see Advise
 }
 
 // Caller returns a client that follows the global flags.
@@ -30,7 +34,7 @@ func (a *App) Caller() (*Caller, error) {
 		return nil, err
 	}
 	c, err := client.New(cfg)
-	return &Caller{Client: c, Progress: a.Progress}, err
+	return &Caller{Client: c, Progress: a.Progress, running: a.Flags.running}, err
 }
 
 // ClientConfig translates the global flags for the client.

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -73,18 +74,41 @@ func (f *globalFlags) Suggest(command string, args ...string) string {
 			separator = " --"
 		}
 	}
-	return strings.TrimSpace("fencekv " + command + connectionFlags(f.running) + separator + " " + strings.Join(words, " "))
+	line := ""
+	for _, flag := range connectionFlags(f.running) {
+		line += " --" + flag.Name + " " + shell.Word(flag.Value.String())
+	}
+	return strings.TrimSpace("fencekv " + command + line + separator + " " + strings.Join(words, " "))
+}
+
+// Advise is like Suggest, but formats the whole line like shell.Command.
+func (f *globalFlags) Advise(format string, args ...any) string {
+	return advise(f.running, format, args)
+}
+
+// Advise returns a line like shell.Command, which reaches the same cluster as the command that has made c.
+func (c *Caller) Advise(format string, args ...any) string { return advise(c.running, format, args) }
+
+func advise(running *cobra.Command, format string, args []any) string {
+	flags := connectionFlags(running)
+	if running != nil && strings.HasPrefix(format, "fencekv access ") && running.Flags().Changed("data") {
+		flags = append(flags, running.Flag("data"))
+	}
+	for _, flag := range flags {
+		format, args = format+" --"+flag.Name+" %s", append(args, flag.Value.String())
+	}
+	return shell.Command(format, args...)
 }
 
 // connectionFlags returns the flags on the command line that choose the cluster and the credential.
-func connectionFlags(cmd *cobra.Command) (line string) {
+func connectionFlags(cmd *cobra.Command) (flags []*pflag.Flag) {
 	if cmd == nil {
-		return ""
+		return nil
 	}
 	for _, name := range []string{"addr", "context", "auth-token-file", "login-token-file", "login-token-command", "login-github", "cacert", "cert", "key"} {
 		if flag := cmd.Root().PersistentFlags().Lookup(name); flag != nil && flag.Changed {
-			line += " --" + name + " " + shell.Word(flag.Value.String())
+			flags = append(flags, flag)
 		}
 	}
-	return line
+	return flags
 }

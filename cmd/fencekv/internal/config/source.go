@@ -122,5 +122,7 @@ func warnOfUnproven(ctx context.Context, c *cli.Caller, prefix string) []string 
 	if err != nil || s.State != wire.RolloutRefused && s.State != wire.RolloutStuck && s.State != wire.RolloutRolling && !trees.IsUnderWay(s.Rollout) {
 		return nil
 	}
-	return []string{fmt.Sprintf("warning: the last change of %s is not rolled out. See %s", term.Printable(prefix), trees.StatusCommand(prefix))}
+	// A saved plan takes this note to other people, so it must not have the flags of this user's credential.
+	status := shell.Command("fencekv rollout status %s", prefix)
+	return []string{fmt.Sprintf("warning: the last change of %s is not rolled out. See %s", term.Printable(prefix), status)}
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/fencekv/fencekv/internal/state/rollouts"
 	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 	"github.com/fencekv/fencekv/internal/text/jsonerror"
-	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
 func abortCommand(a *cli.App) *cobra.Command {
@@ -59,7 +58,7 @@ func checkEnding(ctx context.Context, c *cli.Caller, s *wire.RolloutStatus, verb
 	if r := s.Rollout; r != nil && rollouts.IsUnfinished(r.Phase) {
 		if revision != 0 && revision != r.Revision {
 			return fmt.Errorf("the rollout of %s is that of revision %d, not %d. Nothing was changed\nTo see it: %s",
-				s.Prefix, r.Revision, revision, trees.StatusCommand(s.Prefix))
+				s.Prefix, r.Revision, revision, trees.StatusCommand(c, s.Prefix))
 		}
 		return nil
 	}
@@ -85,10 +84,10 @@ func checkEnding(ctx context.Context, c *cli.Caller, s *wire.RolloutStatus, verb
 func adviseOther(ctx context.Context, c *cli.Caller, verb string, r wire.RolloutRef) string {
 	if verb == "accept" {
 		if s, err := trees.ReadRollout(ctx, c, r.Prefix, 1); err == nil && trees.HasFailedInStages(&s) {
-			return trees.AdviseFailedStages(r.Prefix, r.Revision)
+			return trees.AdviseFailedStages(c, r.Prefix, r.Revision)
 		}
 	}
-	return fmt.Sprintf("To %s that: %s", verb, trees.EndCommand(verb, r.Prefix, r.Revision))
+	return fmt.Sprintf("To %s that: %s", verb, trees.EndCommand(c, verb, r.Prefix, r.Revision))
 }
 
 func abort(ctx context.Context, a *cli.App, c *cli.Caller, prefix, reason string, revision uint64) error {
@@ -112,7 +111,7 @@ func abort(ctx context.Context, a *cli.App, c *cli.Caller, prefix, reason string
 	if r.Previous == 0 {
 		cli.Notef(a, "That run had changed no keys, so nothing was written back.\n%s\n", trees.AdviseRefusal(ctx, c, &s))
 	} else {
-		cli.Notef(a, "The old values are back. To follow the consumers: %s\n", shell.Command("fencekv rollout status %s --watch", prefix))
+		cli.Notef(a, "The old values are back. To follow the consumers: %s\n", a.Flags.Advise("fencekv rollout status %s --watch", prefix))
 	}
 	r.Phase = wire.PhaseRolledBack
 	return showEnded(a, "aborted", r)
@@ -185,7 +184,7 @@ func showAccepted(a *cli.App, s *wire.RolloutStatus) error {
 	r := s.Rollout
 	if trees.HasFailedInStages(s) {
 		cli.Notef(a, "warning: all consumers now get a change with which %s failed\nTo undo it: %s\n",
-			countFailed(s), shell.Command("fencekv rollback %s --only %d", r.Prefix, r.Revision))
+			countFailed(s), a.Flags.Advise("fencekv rollback %s --only %d", r.Prefix, r.Revision))
 	}
 	r.Phase = wire.PhaseDone
 	return showEnded(a, "accepted", r)
@@ -203,7 +202,7 @@ func rolloutToAccept(ctx context.Context, c *cli.Caller, prefix string, revision
 	if revision == 0 && trees.HasFailedInStages(&s) {
 		return s, fmt.Errorf("%s failed with this change, and accept would give it to all. Nothing was changed\n"+
 			"To see why: %s\nIf you are sure that the change is not the cause, add --revision %d",
-			countFailed(&s), trees.StatusCommand(prefix), s.Rollout.Revision)
+			countFailed(&s), trees.StatusCommand(c, prefix), s.Rollout.Revision)
 	}
 	return s, checkEnding(ctx, c, &s, "accept", revision)
 }

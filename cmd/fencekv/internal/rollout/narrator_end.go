@@ -30,7 +30,7 @@ func (n *narrator) announceSuccess(s *wire.RolloutStatus, details *wire.StagePro
 	}
 	if s.Counts.Unrelated > 0 {
 		cli.Notef(n.app, "warning: %s failed for other reasons, and could not test the change%s\nTo see why: %s\n",
-			term.CountOf(int(s.Counts.Unrelated), "consumer"), namesOf(s, wire.ConsumerRefused, wire.ConsumerLost), trees.StatusCommand(n.prefix))
+			term.CountOf(int(s.Counts.Unrelated), "consumer"), namesOf(s, wire.ConsumerRefused, wire.ConsumerLost), trees.StatusCommand(n.client, n.prefix))
 	}
 	n.warnOfUnseen(s)
 	n.noteStops(details.Audience)
@@ -41,10 +41,10 @@ func (n *narrator) announceSuccess(s *wire.RolloutStatus, details *wire.StagePro
 }
 
 // warnOfSickMachines is for a run that succeeds without a rollout, see steering.HasOnlySickMachines.
-func warnOfSickMachines(a *cli.App, s *wire.RolloutStatus) {
+func warnOfSickMachines(a *cli.App, c *cli.Caller, s *wire.RolloutStatus) {
 	if sick := int(s.Counts.Refused + s.Counts.Lost); sick > 0 {
 		cli.Notef(a, "warning: the health check fails in %s%s, but passes in others with the same keys\nTo see why: %s\n",
-			term.CountOf(sick, "consumer"), namesOf(s, wire.ConsumerRefused, wire.ConsumerLost), trees.StatusCommand(s.Prefix))
+			term.CountOf(sick, "consumer"), namesOf(s, wire.ConsumerRefused, wire.ConsumerLost), trees.StatusCommand(c, s.Prefix))
 	}
 }
 
@@ -65,7 +65,7 @@ func (n *narrator) explainLeave(ctx context.Context, t turn) {
 	n.announceFailure(t)
 	advice := n.adviseUnchanged(ctx)
 	if record := t.state.Record; t.step.Failure == steering.ShortLived && record.Stages != nil { // no status shows that failure
-		advice = trees.AdviseFailedStages(n.prefix, record.Revision)
+		advice = trees.AdviseFailedStages(n.client, n.prefix, record.Revision)
 	}
 	cli.Notef(n.app, "This run changed no keys, so it has nothing to write back.\n%s\n", advice)
 	if t.step.Failure == steering.Untested { // checks take seconds to notice the end of an outage
@@ -77,7 +77,7 @@ func (n *narrator) explainLeave(ctx context.Context, t turn) {
 func (n *narrator) adviseUnchanged(ctx context.Context) string {
 	s, err := trees.ReadRollout(context.WithoutCancel(ctx), n.client, n.prefix, 1)
 	if err != nil || s.Rollout == nil || s.Rollout.Token != n.state.Record.Token {
-		return "To see what to do: " + trees.StatusCommand(n.prefix)
+		return "To see what to do: " + trees.StatusCommand(n.client, n.prefix)
 	}
 	for _, c := range s.Causes {
 		if c.Rollout != nil && c.Rollout.Prefix == n.prefix {
@@ -116,14 +116,14 @@ func (n *narrator) explainFailedUndo(err error) {
 	case !unknown && (code == wire.CodeStaleOwner || code == wire.CodeRevisionMismatch):
 		cli.Notef(n.app, "nothing was undone, because somebody else has taken over %s\n", term.Printable(n.prefix))
 		if n.state.Record.Stages != nil {
-			cli.Notef(n.app, "Consumers that were not admitted keep the previous values. See %s\n", trees.StatusCommand(n.prefix))
+			cli.Notef(n.app, "Consumers that were not admitted keep the previous values. See %s\n", trees.StatusCommand(n.client, n.prefix))
 		}
 	case unknown:
-		cli.Notef(n.app, "the old values may or may not be back. If not, the rollout is stuck.\n%s\n", advise(n.prefix, n.state.Record.Revision))
+		cli.Notef(n.app, "the old values may or may not be back. If not, the rollout is stuck.\n%s\n", advise(n.client, n.prefix, n.state.Record.Revision))
 	case plans.LacksSpace(err):
-		cli.Notef(n.app, "nothing was undone, so the rollout is stuck. Make space first, as the error below says.\n%s\n", advise(n.prefix, n.state.Record.Revision))
+		cli.Notef(n.app, "nothing was undone, so the rollout is stuck. Make space first, as the error below says.\n%s\n", advise(n.client, n.prefix, n.state.Record.Revision))
 	default:
-		cli.Notef(n.app, "nothing was undone, so the rollout is stuck.\n%s\n", advise(n.prefix, n.state.Record.Revision))
+		cli.Notef(n.app, "nothing was undone, so the rollout is stuck.\n%s\n", advise(n.client, n.prefix, n.state.Record.Revision))
 	}
 }
 

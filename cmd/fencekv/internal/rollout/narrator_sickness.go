@@ -31,7 +31,7 @@ func (r *Flags) WarnOfSickness(ctx context.Context, a *cli.App, c *cli.Caller, p
 	abortsCure := r.takesOver && s.Cures && isStuckInStages(&s)
 	if isReview && abortsCure {
 		cli.Notef(a, "warning: the stuck rollout has cured some consumers. After its abort, they fail again until their new stage\n"+
-			"To avoid that, first run: %s\n", trees.EndCommand("accept", prefix, s.Rollout.Revision))
+			"To avoid that, first run: %s\n", trees.EndCommand(c, "accept", prefix, s.Rollout.Revision))
 	}
 }
 
@@ -52,7 +52,7 @@ func (n *narrator) noteCorrection(t turn) {
 		return
 	}
 	n.toldOfCorrection = true
-	accept := trees.EndCommand("accept", n.prefix, t.state.Record.Revision)
+	accept := trees.EndCommand(n.client, "accept", n.prefix, t.state.Record.Revision)
 	shortcut := "cancel this run, which undoes the change, and apply it again " + cmp.Or(term.Mark(n.HasTarget(), "with --stages ''"), "without --stages")
 	switch {
 	case t.state.Resumes: // its end leaves a stuck rollout, which needs no admin right

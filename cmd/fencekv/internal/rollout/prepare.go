@@ -18,7 +18,6 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
 	"github.com/fencekv/fencekv/internal/state/rollouts/records"
-	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
 // recordSize is more than the key and the value of a record need in a transaction.
@@ -267,9 +266,9 @@ func (p *preparation) prepareStages(ctx context.Context, s *wire.RolloutStatus) 
 	case p.inherits, continues && (s.HeldBy == "" || len(p.stages) > 0), continues && p.takesOver && isStuckInStages(s):
 		return p.continueStages(ctx)
 	case s.HeldBy != "" && p.way != abortFirst:
-		advice := "End it first. To see how: " + trees.StatusCommand(s.HeldBy) + adviseAbort(s)
+		advice := "End it first. To see how: " + trees.StatusCommand(p.client, s.HeldBy) + adviseAbort(p.client, s)
 		if s.HeldBy == s.Prefix && trees.IsContinued(s.Rollout) {
-			advice = trees.AdviseContinued(s)
+			advice = trees.AdviseContinued(p.client, s)
 		}
 		err := fmt.Errorf("the rollout of %s has stages left, so some consumers don't have its change. Nothing was changed\n%s",
 			s.HeldBy, advice+p.adviseTakeOver(s))
@@ -301,7 +300,7 @@ func (p *preparation) prepareStages(ctx context.Context, s *wire.RolloutStatus) 
 	if len(deleted) > 0 && !now.Stages.Retained {
 		return fmt.Errorf("%s can't hold the change back: it deletes %s, and the store may forget deleted keys while consumers need them\n"+
 			"Nothing was changed. To keep them, an administrator can run: %s%s",
-			p.nameOf("stages"), term.CountOf(len(deleted), "key"), shell.Command("fencekv policy set %s --retention 30d", p.prefix), withoutStages)
+			p.nameOf("stages"), term.CountOf(len(deleted), "key"), p.client.Advise("fencekv policy set %s --retention 30d", p.prefix), withoutStages)
 	}
 	if p.bake == 0 && p.check == "" && !p.isRehearsal() {
 		cli.Notef(p.app, "warning: without %s or --check, a stage ends as soon as its consumers are healthy, so a later crash can reach all%s\n",
@@ -352,9 +351,9 @@ func (p *preparation) adviseTakeOver(s *wire.RolloutStatus) string {
 
 // adviseAbort returns a line with the command that undoes the rollout which holds consumers back, if that is stuck.
 // Status leaves the command out while the change may be a good one.
-func adviseAbort(s *wire.RolloutStatus) string {
+func adviseAbort(c *cli.Caller, s *wire.RolloutStatus) string {
 	line := func(revision uint64) string {
-		return "\nTo undo it: " + trees.EndCommand("abort", s.HeldBy, revision)
+		return "\nTo undo it: " + trees.EndCommand(c, "abort", s.HeldBy, revision)
 	}
 	if r := s.Rollout; r != nil && r.Prefix == s.HeldBy && r.Phase == wire.PhaseStuck {
 		return line(r.Revision)

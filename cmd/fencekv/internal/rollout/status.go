@@ -93,16 +93,16 @@ func printStatus(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.Rollout
 			return err
 		}
 	}
-	if advice := adviseOverlapping(s); advice != "" {
+	if advice := adviseOverlapping(c, s); advice != "" {
 		cli.Notef(a, "warning: %s\n", advice)
 	}
 	var err error
 	switch state := changeState(s); {
 	case trees.IsContinued(s.Rollout) && s.Counts.Refused+s.Counts.Lost == 0:
-		cli.Notef(a, "%s\n", trees.AdviseContinued(s))
+		cli.Notef(a, "%s\n", trees.AdviseContinued(c, s))
 		return nil
 	case trees.IsContinued(s.Rollout):
-		err = fmt.Errorf("not all consumers work with the current keys\n%s%s", adviseOtherCauses(ctx, c, s), trees.AdviseContinued(s))
+		err = fmt.Errorf("not all consumers work with the current keys\n%s%s", adviseOtherCauses(ctx, c, s), trees.AdviseContinued(c, s))
 	case s.State == wire.RolloutStuck:
 		err = fmt.Errorf("the rollout is stuck: %s\n%s%s%s",
 			explainStuck(s), explainNode(s.Rollout), trees.AdviseStuckStatus(ctx, c, s), adviseContinuing(s))
@@ -167,10 +167,10 @@ func adviseContinuing(s *wire.RolloutStatus) string {
 }
 
 // adviseOverlapping names a stuck rollout above or below the prefix, for which consumers may wait. It may return "".
-func adviseOverlapping(s *wire.RolloutStatus) string {
+func adviseOverlapping(c *cli.Caller, s *wire.RolloutStatus) string {
 	for _, r := range s.Overlapping {
 		if r.Phase == wire.PhaseStuck && r.ContinuedBy == "" && s.Counts.Waiting > 0 {
-			return "another rollout is stuck. To see it: " + trees.StatusCommand(r.Prefix)
+			return "another rollout is stuck. To see it: " + trees.StatusCommand(c, r.Prefix)
 		}
 	}
 	return ""

@@ -45,7 +45,7 @@ func watchStatus(ctx context.Context, a *cli.App, c *cli.Caller, prefix string) 
 			followed, line = s.Rollout.Token, s.Rollout.Phase+": "+describeConsumers(&s)
 		case changeState(&s) == wire.RolloutRolling:
 			line = term.Mark(wasUndone(&s, followed), "rolled back, ") + s.State + ": " + describeConsumers(&s)
-			if advice := adviseOverlapping(&s); advice != "" {
+			if advice := adviseOverlapping(c, &s); advice != "" {
 				line += ", and " + advice
 			}
 		default:

@@ -170,7 +170,7 @@ func (s *setup) awaitRevert(ctx context.Context, plan *plans.Plan) error {
 	if t.step.Failure != steering.NoFailure {
 		return cli.ExitStatus(wire.ExitRollout)
 	}
-	warnOfSickMachines(s.app, t.status)
+	warnOfSickMachines(s.app, s.client, t.status)
 	return nil
 }
 

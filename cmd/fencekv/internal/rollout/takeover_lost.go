@@ -27,7 +27,7 @@ func (s *setup) explainLostRace(ctx context.Context, token uint64, refusal error
 		Prefix: s.prefix,
 		Wrong:  describeWinner(latest, token, "the rollout of "+term.Printable(s.prefix)),
 		Advice: "This run has applied nothing. Run it again only if its files are still the newest\n" +
-			"To see the rollout: " + trees.StatusCommand(s.prefix),
+			"To see the rollout: " + trees.StatusCommand(s.client, s.prefix),
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/steering"
-	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
 // UnattendedFlag is no setting of a target either, because it says who watches the job.
@@ -73,7 +72,7 @@ func (n *narrator) warnOfLeader(ctx context.Context, err error) {
 			return
 		}
 	}
-	n.announceLeader(trees.EndCommand("abort", n.prefix, n.state.Record.Revision))
+	n.announceLeader(trees.EndCommand(n.client, "abort", n.prefix, n.state.Record.Revision))
 }
 
 // warnOfFirstWrite is warnOfLeader for a run whose first write has failed with err.
@@ -81,7 +80,7 @@ func (n *narrator) warnOfFirstWrite(err error) {
 	_, isUnknown := errors.AsType[*client.UnknownError](err)
 	isExplained := errors.Is(err, cli.ExitStatus(wire.ExitUnknown))
 	if n.entrusts() && (isUnknown || isExplained) {
-		n.announceLeader(shell.Command("fencekv rollout abort %s", n.prefix))
+		n.announceLeader(n.client.Advise("fencekv rollout abort %s", n.prefix))
 	}
 }
 
@@ -89,7 +88,7 @@ func (n *narrator) warnOfFirstWrite(err error) {
 func (n *narrator) warnOfSlowUndo() {
 	if n.entrusts() {
 		cli.Notef(n.app, "undoing the change. If that fails, the leader continues the rollout, unless you run: %s\n",
-			trees.EndCommand("abort", n.prefix, n.state.Record.Revision))
+			trees.EndCommand(n.client, "abort", n.prefix, n.state.Record.Revision))
 	}
 }
 

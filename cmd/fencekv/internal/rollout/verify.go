@@ -68,7 +68,7 @@ func (r *Flags) inspect(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.
 	case s.State == wire.RolloutStuck || s.State == wire.RolloutRolling || trees.IsUnderWay(s.Rollout):
 		return true, nil
 	}
-	warnOfSickMachines(a, s)
+	warnOfSickMachines(a, c, s)
 	if !r.insists { // there is nothing to roll out, so nobody has to try it
 		return false, nil
 	}

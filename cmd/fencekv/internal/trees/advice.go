@@ -11,7 +11,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
-	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
 // The node decides what to undo. This file only puts that into words.
@@ -19,14 +18,14 @@ import (
 // AdviseRefusal says what to do about the consumers that don't work with the keys under a prefix.
 func AdviseRefusal(ctx context.Context, caller *cli.Caller, s *wire.RolloutStatus) string {
 	if len(s.Causes) == 0 {
-		return AdviseHistory(s.Prefix)
+		return AdviseHistory(caller, s.Prefix)
 	}
 	return AdviseCauses(ctx, caller, s.Causes)
 }
 
 // AdviseHistory is the advice if no cause is known.
-func AdviseHistory(prefix string) string {
-	return "To find a change to undo: " + shell.Command("fencekv history %s", prefix)
+func AdviseHistory(caller *cli.Caller, prefix string) string {
+	return "To find a change to undo: " + caller.Advise("fencekv history %s", prefix)
 }
 
 // plainReasons rewords some values of Cause.NoUndo for people. Nodes keep their text, because scripts read the JSON.
@@ -48,7 +47,7 @@ func AdviseCauses(ctx context.Context, caller *cli.Caller, causes []wire.Cause) 
 			lines = append(lines, who+" of "+term.Printable(c.Prefix)+fails+", and the cause is not known")
 		}
 		for _, u := range c.Undo {
-			lines = append(lines, "To undo only that: "+shell.Command("fencekv rollback %s --only %s", u.Prefix, JoinRevisions(u.Only)))
+			lines = append(lines, "To undo only that: "+caller.Advise("fencekv rollback %s --only %s", u.Prefix, JoinRevisions(u.Only)))
 		}
 		switch r := c.Rollout; {
 		case r != nil && r.Phase == wire.PhaseStuck:
@@ -67,17 +66,17 @@ func adviseStuckCause(ctx context.Context, caller *cli.Caller, r *wire.RolloutRe
 	advise := AdviseStuck
 	switch s, err := ReadRollout(ctx, caller, r.Prefix, 1); {
 	case IsContinued(s.Rollout):
-		return AdviseContinued(&s)
+		return AdviseContinued(caller, &s)
 	case err != nil, HasFailedInStages(&s):
 		advise = AdviseFailedStages
 	}
-	return "Its rollout is stuck\n" + advise(r.Prefix, r.Revision)
+	return "Its rollout is stuck\n" + advise(caller, r.Prefix, r.Revision)
 }
 
 // AdviseStuckStatus is the advice for a status whose rollout is stuck.
 func AdviseStuckStatus(ctx context.Context, caller *cli.Caller, s *wire.RolloutStatus) string {
 	if IsContinued(s.Rollout) {
-		return AdviseContinued(s)
+		return AdviseContinued(caller, s)
 	}
 	advice := adviseEnding(ctx, caller, s)
 	if s.HeldBy == s.Prefix { // otherwise any apply gets through
@@ -90,9 +89,9 @@ func AdviseStuckStatus(ctx context.Context, caller *cli.Caller, s *wire.RolloutS
 func adviseEnding(ctx context.Context, caller *cli.Caller, s *wire.RolloutStatus) string {
 	switch {
 	case len(s.Causes) == 0 && s.Cures:
-		return "A service has recovered with this change, and an undo may make it sick again\nTo keep it: " + EndCommand("accept", s.Prefix, s.Rollout.Revision)
+		return "A service has recovered with this change, and an undo may make it sick again\nTo keep it: " + EndCommand(caller, "accept", s.Prefix, s.Rollout.Revision)
 	case len(s.Causes) == 0:
-		return AdviseStuck(s.Prefix, s.Rollout.Revision)
+		return AdviseStuck(caller, s.Prefix, s.Rollout.Revision)
 	case slices.ContainsFunc(s.Causes, func(c wire.Cause) bool { return c.Found }):
 		return AdviseCauses(ctx, caller, s.Causes)
 	case DoOnlyCanariesFail(s):
@@ -133,7 +132,7 @@ func adviseRevert(ctx context.Context, caller *cli.Caller, s *wire.RolloutStatus
 	} else {
 		lines = append(lines,
 			"To revert it: run apply --take-over with the files from before the change",
-			"To undo it: "+EndCommand("abort", s.Prefix, s.Rollout.Revision))
+			"To undo it: "+EndCommand(caller, "abort", s.Prefix, s.Rollout.Revision))
 	}
 	return strings.Join(lines, "\n")
 }
@@ -142,8 +141,8 @@ func adviseRevert(ctx context.Context, caller *cli.Caller, s *wire.RolloutStatus
 const AdviseTakeOver = "To replace it with a correction: run apply --take-over with the corrected files"
 
 // AdviseStuck says how to end the stuck rollout of a revision.
-func AdviseStuck(prefix string, revision uint64) string {
-	return "To undo it: " + EndCommand("abort", prefix, revision) + "\nTo keep it: " + EndCommand("accept", prefix, revision)
+func AdviseStuck(caller *cli.Caller, prefix string, revision uint64) string {
+	return "To undo it: " + EndCommand(caller, "abort", prefix, revision) + "\nTo keep it: " + EndCommand(caller, "accept", prefix, revision)
 }
 
 // HasFailedInStages reports whether a rollout in stages is unfinished, and a consumer has refused or died.
@@ -153,17 +152,19 @@ func HasFailedInStages(s *wire.RolloutStatus) bool {
 }
 
 // AdviseFailedStages replaces AdviseStuck if a stage has failed. An accept would spread the failure.
-func AdviseFailedStages(prefix string, revision uint64) string {
-	return "To undo it: " + EndCommand("abort", prefix, revision) + "\nAccepting it would give all consumers a change that has failed"
+func AdviseFailedStages(caller *cli.Caller, prefix string, revision uint64) string {
+	return "To undo it: " + EndCommand(caller, "abort", prefix, revision) + "\nAccepting it would give all consumers a change that has failed"
 }
 
 // EndCommand returns the command that aborts or accepts a rollout, and never a later one.
-func EndCommand(verb, prefix string, revision uint64) string {
-	return shell.Command("fencekv rollout "+verb+" %s --revision %d", prefix, revision)
+func EndCommand(caller *cli.Caller, verb, prefix string, revision uint64) string {
+	return caller.Advise("fencekv rollout "+verb+" %s --revision %d", prefix, revision)
 }
 
 // StatusCommand returns the command that shows the rollout of a prefix.
-func StatusCommand(prefix string) string { return shell.Command("fencekv rollout status %s", prefix) }
+func StatusCommand(caller *cli.Caller, prefix string) string {
+	return caller.Advise("fencekv rollout status %s", prefix)
+}
 
 // DescribeSuspect returns a text such as "revision 7 of app/ by ci, 2026-01-02T03:04:05Z: faster".
 func DescribeSuspect(c wire.SuspectChange) string {

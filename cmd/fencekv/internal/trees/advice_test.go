@@ -37,7 +37,7 @@ func TestNoAcceptIfStagesAreUnknown(t *testing.T) {
 // If this fails, status doesn't say plainly that there are no good values to go back to.
 func TestPlainReason(t *testing.T) {
 	cause := wire.Cause{Consumers: 1, Prefix: "app/", NoUndo: "the service is not known to have run for long with any keys"}
-	if advice := AdviseCauses(t.Context(), nil, []wire.Cause{cause}); !strings.Contains(advice, "no earlier values are known to be good") {
+	if advice := AdviseCauses(t.Context(), new(cli.Caller), []wire.Cause{cause}); !strings.Contains(advice, "no earlier values are known to be good") {
 		t.Errorf("got:\n%s", advice)
 	}
 }

@@ -1,9 +1,9 @@
 package trees
 
 import (
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
 // IsContinued reports whether there is a stuck rollout that a node continues.
@@ -32,12 +32,12 @@ func DescribeNodeEnd(r *wire.Rollout) string {
 
 // AdviseContinued replaces the advice for a stuck rollout while a node continues it. No line begins with "To undo",
 // because scripts run those.
-func AdviseContinued(s *wire.RolloutStatus) string {
+func AdviseContinued(caller *cli.Caller, s *wire.RolloutStatus) string {
 	plan := "continues the rollout, and will finish or undo it"
 	if CountBlamed(s.Counts) > 0 {
 		plan = "continues the rollout, and is about to undo its change"
 	}
 	return "The pipeline is gone. Node " + term.Printable(s.Rollout.ContinuedBy) + " " + plan +
 		"\nNobody has to act. An abort, an accept or the next job still wins over the node" +
-		"\nTo follow it: " + shell.Command("fencekv rollout status %s --watch", s.Prefix)
+		"\nTo follow it: " + caller.Advise("fencekv rollout status %s --watch", s.Prefix)
 }
