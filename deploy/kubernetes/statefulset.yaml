@@ -85,7 +85,6 @@ spec:
                 fieldRef: {fieldPath: status.podIP}
             - {name: FENCEKV_ENCRYPTION_KEY_FILE, value: /key/data.key}
             # Updates ignore the disruption budget, so a node waits while the majority needs it.
-            # Images up to 0.9.0 ignore this variable, but would refuse the flag.
             - {name: FENCEKV_STOP_WAIT, value: 300s}
             # For commands in kubectl exec.
             - {name: FENCEKV_ADDR, value: "https://localhost:8700"}

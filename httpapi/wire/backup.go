@@ -56,7 +56,7 @@ type Forecast struct {
 	DryRun bool `json:"dryRun"`
 	*Restoration
 	Node string        `json:"node"`
-	Keys *ForecastKeys `json:"keys,omitempty"` // nil from a node before 0.7.0
+	Keys *ForecastKeys `json:"keys,omitempty"`
 }
 
 // ForecastKeys names the keys that a restore would change, up to 1,000 of each kind. It leaves out those that

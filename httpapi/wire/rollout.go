@@ -75,7 +75,7 @@ type ConsumerReport struct {
 	OnlyForks bool `json:"onlyForks,omitempty"`
 
 	// Sick is set only in a refusal whose cause is the health check, and not a refusal of values. Its Reason is
-	// "fails its health check: DETAIL", so that older nodes and pipelines show the cause too.
+	// "fails its health check: DETAIL".
 	Sick bool `json:"sick,omitempty"`
 
 	// CheckFailure is the DETAIL of a failed health check that has not made it sick. It changes no verdict. While it is

@@ -116,7 +116,7 @@ type Trials struct {
 	Successors map[uint64]uint64 `json:"successors,omitempty"`
 
 	// Survivors has the services in which one process must outlast the bake. It is nil unless the rollout is that
-	// of a target, and the node runs 0.8.0 or later.
+	// of a target.
 	Survivors []Survivors `json:"survivors,omitzero"`
 
 	// OnlyStops says that the rollout fails or waits only for orderly stops, which that of a target would allow.

@@ -107,6 +107,14 @@ var breaks = []intendedBreak{
 		},
 	},
 	{
+		changelog: "Ran a node on loopback without access control",
+		edits:     []edit{{"test/system/metrics_test.go", `"--allow-hosts", "kv.example",`, `"--allow-hosts", "kv.example", "--insecure-allow-plaintext",`}},
+	},
+	{
+		changelog: "Ran Terraform's `force-unlock`",
+		edits:     []edit{{"test/system/terraform_test.go", `{"UNLOCK", "", forceUnlock, 200`, `{"UNLOCK", "?require-id=false", forceUnlock, 200`}},
+	},
+	{
 		changelog: "Repeated `issuer set` without `--keys` or `--ca`",
 		edits:     []edit{{"test/system/login_test.go", "--audience fencekv --ca bundle 2>", "--audience fencekv --keys none --ca bundle 2>"}},
 	},

@@ -43,6 +43,7 @@ func writePlans(d *desk) {
 
 func usePlans(d *desk) {
 	d.start()
+	d.finalizeFor("apply", "web.plan")
 	applyPlans(d)
 }
 
@@ -139,6 +140,7 @@ func writeExports(d *desk) {
 
 func useExports(d *desk) {
 	d.start()
+	d.finalizeFor("apply", "export.yaml", "yaml/")
 	for _, format := range exportFormats {
 		d.fencekv("apply", "export."+format, format+"/")
 		for _, key := range []string{"db/host", "db/port", "debug", "greeting", "zip"} {

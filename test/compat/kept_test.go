@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/test/compat/frozen"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
@@ -166,6 +167,15 @@ func (d *desk) start(flags ...string) {
 		d.node = startWith(d.t, d.binary, harness.Start, 1, flags...).Nodes[0]
 	}
 	d.env = append(d.env, "FENCEKV_ADDR="+d.node.Endpoint())
+}
+
+// finalizeFor raises the level of a release that is too old for a command. That must fail before, and name the cure.
+func (d *desk) finalizeFor(args ...string) {
+	d.t.Helper()
+	if d.release.Level < fsm.Level3 {
+		d.refused("upgrade finalize", d.binary, args...)
+		raiseLevel(d.t, d.node)
+	}
 }
 
 func (d *desk) restart() {

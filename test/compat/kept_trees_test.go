@@ -30,6 +30,7 @@ func writeTrees(d *desk) {
 
 func useTrees(d *desk) {
 	d.start()
+	d.finalizeFor("apply", "more.yaml", "app/")
 	const tree = "debug: false\nname: web\nreplicas: 3\n"
 	continuePipeline := func() {
 		before := d.node.Entry(d.t, "app/replicas").Revision

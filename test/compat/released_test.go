@@ -25,11 +25,13 @@ var (
 // clients. If it fails, somebody has changed a result together with its test or page. Undo that, or add the
 // upgrade step to breaks and to the changelog.
 //
-// It leaves out the tests of clients that are the same today, because CI runs those anyway.
+// It leaves out the tests that read no page and are the same today, because CI runs those anyway.
 func TestReleasedTests(t *testing.T) {
 	released := upgradedRelease(t)
 	t.Run("manual", func(t *testing.T) {
-		goTest(t, released, "test/system", testsIn(t, released, filesWith(t, released, "test/system/*_test.go", readsPages)))
+		const system = "test/system/*_test.go"
+		files := slices.Concat(filesWith(t, released, system, readsPages), changedFiles(t, released, glob(t, released, system)))
+		goTest(t, released, "test/system", testsIn(t, released, files))
 	})
 	t.Run("go", func(t *testing.T) { runGoClientTests(t, released) })
 	t.Run("python", func(t *testing.T) {
@@ -82,7 +84,7 @@ func runGoClientTests(t *testing.T, released string) {
 
 // goTest runs the tests of a package that match a pattern. They inherit the path of this build's binary.
 func goTest(t *testing.T, source, pkg, pattern string) {
-	var gone []string
+	gone := []string{"TestRollingUpgrade"} // it makes up the next build from the release's own source
 	for _, b := range breaks {
 		gone = append(gone, b.tests...)
 	}

@@ -153,7 +153,6 @@ spec:
                 secretKeyRef: {name: {{ toYaml $keySecret }}, key: path, optional: true}
             {{- end }}
             # Updates ignore the disruption budget, so a node waits while the majority needs it.
-            # Images up to 0.9.0 ignore this variable, but would refuse the flag.
             - {name: FENCEKV_STOP_WAIT, value: {{ $stopWait }}s}
             # For commands in kubectl exec.
             - {name: FENCEKV_ADDR, value: "https://localhost:8700"}

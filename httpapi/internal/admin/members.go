@@ -199,7 +199,7 @@ func (h *Members) FinalizeUpgrade(w http.ResponseWriter, c *call.Call) error {
 }
 
 // checkLeaderUpgraded refuses while the leader has an older build than another member. It would see
-// nothing to raise, or would not even have the route.
+// nothing to raise.
 func (h *Members) checkLeaderUpgraded() error {
 	var leader cluster.MemberStatus
 	newest := fsm.KnownLevel()

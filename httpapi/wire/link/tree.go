@@ -9,7 +9,7 @@ import (
 )
 
 // TypeTree is the media type of a [TreePage]. A client asks for it with the header Accept, over a link or
-// over plain HTTP. A node may respond with JSON instead, and older ones always do.
+// over plain HTTP. A node may respond with JSON instead.
 const TypeTree = "application/vnd.fencekv.tree"
 
 // TypeTree2 is like TypeTree, but each key is followed by its [TreeTraits].

@@ -89,11 +89,20 @@ func fromUTF16(name string, data []byte) ([]byte, error) {
 	}
 	text, _, err := transform.Bytes(encoding.BOMOverride(transform.Nop), data)
 	// The library reports no bad input, but puts U+FFFD in its place.
-	if before, _, isDamaged := bytes.Cut(text, []byte("\ufffd")); isDamaged || err != nil {
+	before, _, isSuspect := bytes.Cut(text, []byte("\ufffd"))
+	isDamaged := isSuspect && !isUTF16Of(text, data)
+	if isDamaged || err != nil {
 		before = tidy(before)
 		return nil, wrongEncoding(name, LineAt(before, len(before)), "begins as UTF-16, but is cut off or damaged here")
 	}
 	return text, nil
+}
+
+// isUTF16Of reports whether data is exactly text, in the byte order of its mark.
+func isUTF16Of(text, data []byte) bool {
+	isLittleEndian := encoding.Endianness(data[0] == 0xff)
+	again, err := encoding.UTF16(isLittleEndian, encoding.UseBOM).NewEncoder().Bytes(text)
+	return err == nil && bytes.Equal(again, data)
 }
 
 // tidy removes byte order marks from the start of text, and replaces CR LF and CR by LF. It works in place, because

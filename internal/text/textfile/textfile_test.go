@@ -15,8 +15,8 @@ import (
 
 // If this fails, a file means something else after a colleague's editor has saved it.
 func TestSavedForms(t *testing.T) {
-	const want = "name: Zoë 🙂\n\nport: 1\n"
-	forms := append(saved.Forms(want), saved.Form{Name: "mixed", Data: []byte("\ufeff\ufeffname: Zoë 🙂\r\n\rport: 1\n")})
+	const want = "name: Zoë 🙂\ufffd\n\nport: 1\n"
+	forms := append(saved.Forms(want), saved.Form{Name: "mixed", Data: []byte("\ufeff\ufeffname: Zoë 🙂\ufffd\r\n\rport: 1\n")})
 	for _, form := range forms {
 		path, before := filepath.Join(t.TempDir(), "f"), bytes.Clone(form.Data)
 		if err := os.WriteFile(path, form.Data, 0o600); err != nil {

@@ -155,7 +155,7 @@ func isFenced(ctx context.Context, c *cli.Caller, key string) bool {
 	}
 	fenced, err := cli.Call(ctx, c, func(ctx context.Context) (bool, error) { return c.FencedForOthers(ctx, key) })
 	if err != nil {
-		// The caller asks about itself, or the node is older. If this fails too, the note of decide applies.
+		// The caller asks about itself. If this fails too, the note of decide applies.
 		key += term.Mark(strings.HasSuffix(key, "/"), "-")
 		fenced, _ = cli.Call(ctx, c, func(ctx context.Context) (bool, error) { return c.IsFenced(ctx, key) })
 	}

@@ -74,7 +74,7 @@ func (s *signOn) checkEncrypted() error {
 
 func (s *signOn) chooseProvider(ctx context.Context, c *cli.Caller) (*wire.SignOnProvider, error) {
 	offer, err := cli.Call(ctx, c, c.SignOnOffer)
-	if client.CodeOf(err) == wire.CodeRouteNotFound || err == nil && len(offer.Providers) == 0 {
+	if err == nil && len(offer.Providers) == 0 {
 		return nil, errors.New("there is no token to log in with, and this cluster has no sign-on for people\nGive --login-token-file, --login-token-command or --login-github.")
 	}
 	if err != nil {

@@ -116,7 +116,8 @@ func (a *App) CheckRegistration(key string) error {
 		return err
 	}
 	return unfencedError(fmt.Sprintf("this command runs under the lock %q, so it could register %s only after that is lost. Nothing was changed\n"+
-		"Give the lock a --lease-key instead, or register a name outside of it.", lock, term.Printable(key)))
+		"Give the lock a --lease-key instead. For a server that outlives the lock, begin the command with %s.",
+		lock, term.Printable(key), withoutLock))
 }
 
 // CheckTTL is CheckLock for a put with a TTL, which always takes a fresh token.
