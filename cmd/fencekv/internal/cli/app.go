@@ -68,9 +68,10 @@ type globalFlags struct {
 	Context       string
 	Yes           bool
 
-	Endpoints  []string       // addr, taken apart
-	Token      uint64         // fenceToken as a number, 0 for none
-	emptyToken string         // the flag or variable that gave an empty token, if one did
+	Endpoints  []string // addr, taken apart
+	Token      uint64   // fenceToken as a number, 0 for none
+	emptyToken string   // the flag or variable that gave an empty token, if one did
+	outerLocks []*outerLock
 	running    *cobra.Command // nil until the flags are complete
 	Command    string         // such as "fencekv locks list"
 	Session    string         // where the chosen context keeps the secret of a sign-in; empty without a context
@@ -111,7 +112,7 @@ func (a *App) CompleteFlags(cmd *cobra.Command) (err error) {
 		_ = data.Value.Set(a.ExpandHome(data.Value.String())) // a string takes any value
 	}
 	splitLists(cmd)
-	outer := *a
+	a.Flags.outerLocks = readOuterLocks(a)
 	if err := selectContext(a, cmd); err != nil {
 		return err
 	}
@@ -141,7 +142,7 @@ func (a *App) CompleteFlags(cmd *cobra.Command) (err error) {
 	if f.Endpoints, err = ParseEndpoints(a.Given(cmd, "addr", EnvAddr), f.Tls); err != nil {
 		return fmt.Errorf("--addr (or %s): %w", EnvAddr, err)
 	}
-	dropForeignLock(a, &outer, cmd)
+	dropForeignLock(a)
 	if f.Token, err = parseToken(a.Given(cmd, "fence-token", EnvFenceToken)); err != nil {
 		return fmt.Errorf("--fence-token (or %s): %w", EnvFenceToken, err)
 	}

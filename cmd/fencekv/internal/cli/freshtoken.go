@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,9 +18,6 @@ import (
 type unfencedError string
 
 func (e unfencedError) Error() string { return string(e) }
-
-// envOuterLocks has the locks around that of EnvLock, one in each line. It counts only together with EnvLock.
-const envOuterLocks = "FENCEKV_OUTER_LOCKS"
 
 const (
 	withoutToken = "env -u " + EnvFenceToken
@@ -66,14 +62,15 @@ func (a *App) CheckLock(resource string) error {
 		if err := a.CheckEmptyToken(); err != nil || lock == "" {
 			return err
 		}
-		return unfencedError(fmt.Sprintf("this command runs under the lock %q, but has no token for %s. Nothing was changed\n"+
-			"Pass %s on to it. To write even after that lock is lost, begin the command with %s.",
-			lock, term.Printable(resource), EnvFenceToken, withoutLock))
+		return lacksTokenOf(lock, resource)
 	}
 	// The store would refuse this too, but it doesn't always know the name of the lock.
 	lock := a.Env(EnvLock)
 	inherited := lock != "" && a.Env(EnvFenceToken) == wire.FormatNumber(a.Flags.Token)
 	if inherited && !fsm.Covers(lock, resource) {
+		if outer := a.lockOver(resource); outer != "" && outer != lock {
+			return lacksTokenOf(outer, resource)
+		}
 		return unfencedError(fmt.Sprintf("the lock %q does not cover %s\n"+
 			"Lock %s instead. Or use a transaction that lists your token and checks a key of your lock: see fencekv txn --help.\n"+
 			"After %s the write is not fenced: it succeeds even after your lock is lost.",
@@ -82,31 +79,10 @@ func (a *App) CheckLock(resource string) error {
 	return nil
 }
 
-// locks returns the names of each fencekv lock around this command, the innermost first.
-func (a *App) locks() []string {
-	if a.Env(EnvLock) == "" {
-		return nil
-	}
-	return strings.FieldsFunc(a.Env(EnvLock)+"\n"+a.Env(envOuterLocks), func(r rune) bool { return r == '\n' })
-}
-
-// LockVariables returns what a command inherits from a lock that this one has taken.
-func (a *App) LockVariables(lock string, token uint64) []string {
-	variables := []string{EnvLock + "=" + lock, EnvFenceToken + "=" + wire.FormatNumber(token)}
-	if outer := a.locks(); len(outer) > 0 || a.Env(envOuterLocks) != "" {
-		variables = append(variables, envOuterLocks+"="+strings.Join(outer, "\n"))
-	}
-	return variables
-}
-
-// lockOver returns a lock around this command that has keys in common with resource, or "".
-func (a *App) lockOver(resource string) string {
-	for _, lock := range a.locks() {
-		if fsm.Covers(lock, resource) || fsm.Covers(resource, lock) {
-			return lock
-		}
-	}
-	return ""
+func lacksTokenOf(lock, resource string) error {
+	return unfencedError(fmt.Sprintf("this command runs under the lock %q, but has no token for %s. Nothing was changed\n"+
+		"Pass on the %s of that lock, or give it with --fence-token. To write even after that lock is lost, begin the command with %s.",
+		lock, term.Printable(resource), EnvFenceToken, withoutLock))
 }
 
 // CheckRegistration is CheckLock for register. Under a lock that covers its key, it could only write once that is lost.

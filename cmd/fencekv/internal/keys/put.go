@@ -82,7 +82,7 @@ A key keeps its type if the text fits. See docs/configure/files.md.`,
 				if data, err = cleanValue(args[0], args[1], read, cmd.Flags().Changed("content-type")); err != nil {
 					return err
 				}
-				if len(data) == 0 {
+				if len(bytes.Trim(data, "\r\n")) == 0 { // echo prints a line end for a variable that is not set
 					if err := cli.RefuseEmptyInput(cmd, path); err != nil {
 						return err
 					}

@@ -45,7 +45,7 @@ func putWithTTL(a *cli.App, cmd *cobra.Command, p *typedPut, ifAbsent bool, ttl 
 		if err := a.CheckTTL(ctx, c, p.value.Name); err != nil || ifAbsent {
 			return err
 		}
-		return checkNoSetting(ctx, a, c, p.value.Name)
+		return checkMayExpire(ctx, a, c, p.value.Name)
 	}
 	put := func(ctx context.Context, c *cli.Caller) (*client.Granted, error) {
 		if err := f.RunBefore(cmd.Context(), c); err != nil { // its reads stay out of the trace and of --curl
@@ -68,15 +68,18 @@ func putWithTTL(a *cli.App, cmd *cobra.Command, p *typedPut, ifAbsent bool, ttl 
 	return cli.Ask(cmd.Context(), a, put, sheet)
 }
 
-// checkNoSetting refuses to give a TTL to a setting, because documents leave out keys that expire. A caller who
-// may not read the key passes.
-func checkNoSetting(ctx context.Context, a *cli.App, c *cli.Caller, key string) error {
+// checkMayExpire refuses to give a TTL to a setting, because documents leave out keys that expire. It also keeps a
+// lasting value that only a holder may change. A caller who may not read the key passes.
+func checkMayExpire(ctx context.Context, a *cli.App, c *cli.Caller, key string) error {
 	e, err := describeIfAllowed(ctx, c, key)
 	if problem, ok := errors.AsType[*client.Problem](err); ok && problem.Status < http.StatusTooManyRequests {
 		return nil // the key is new, or the put gets the same refusal
 	}
-	if err != nil || e == nil || !isSetting(ctx, c, e) {
+	if err != nil || e == nil || e.Deleted || e.Leased {
 		return err
+	}
+	if !isSetting(ctx, c, e) {
+		return a.CheckRequired(ctx, c, key)
 	}
 	return fmt.Errorf("%s is a setting, and --ttl would remove it from the configuration at once. Nothing was changed\n"+
 		"Leave out --ttl, or use another key. If it is no longer a setting, delete it first:\n  %s", term.Printable(key), a.Flags.Suggest("delete", key))
@@ -86,7 +89,7 @@ func checkNoSetting(ctx context.Context, a *cli.App, c *cli.Caller, key string) 
 // and record a kind if the file has one. A change by hand keeps that kind.
 func isSetting(ctx context.Context, c *cli.Caller, e *wire.Entry) bool {
 	switch {
-	case e.Deleted || e.Leased || e.Token == 0:
+	case e.Token == 0:
 		return false
 	case e.Kind != "":
 		return true

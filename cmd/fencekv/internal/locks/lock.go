@@ -81,6 +81,7 @@ does not.
 The command runs without a shell, with this stdin and these variables:
   FENCEKV_LOCK         the name of the lock
   FENCEKV_FENCE_TOKEN  its fencing token; fencekv commands inside write with it
+  FENCEKV_OUTER_LOCKS  inside another fencekv lock, the locks around this one
   FENCEKV_SLOT         with --slots, the number of the slot, from 0
   FENCEKV_RUN          with --once-per or --run, the period's start or number
   FENCEKV_ADDR         the addresses of the nodes
