@@ -15,6 +15,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cluster"
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
@@ -49,6 +50,9 @@ func TestUpgrade(t *testing.T) {
 
 	for _, n := range u.Nodes {
 		u.replace(n, u.old)
+	}
+	if output, _ := u.command(thisBuild(), "upgrade", "finalize", "--yes"); u.from.Level < fsm.KnownLevel() && !strings.Contains(string(output), "older build than") {
+		t.Errorf("finalizing nodes that were not upgraded looks like the end of the upgrade:\n%s", output)
 	}
 	checkAll()
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -46,6 +47,9 @@ func finalizeUpgrade(ctx context.Context, a *cli.App) error {
 	}
 	if done.Level == done.LevelBefore {
 		cli.Notef(a, "The cluster is at level %d already.\n", done.Level)
+	}
+	if done.Level < fsm.KnownLevel() {
+		cli.Notef(a, "The nodes run an older build than this command. For level %d, restart them with this one, and finalize again.\n", fsm.KnownLevel())
 	}
 	return a.ShowAs(done, func() term.Sheet {
 		return term.Sheet{Rows: [][]string{{"level", fmt.Sprint(done.Level)}, {"before", fmt.Sprint(done.LevelBefore)}}}
