@@ -47,7 +47,8 @@ func TestBackupLeavesTheMark(t *testing.T) {
 func TestLowerKeepMakesRoom(t *testing.T) {
 	s := newBackupStory(t)
 	disk := harness.NewDisk(t, 64)
-	s.plan.Dir = disk.Path()
+	s.dir, s.plan.Dir = disk.Path(), disk.Path()
+	s.put("key")
 	s.at(0, "old@0")
 	s.at(60, "old@0", "old@60")
 	s.growBesideLog(filepath.Join(disk.Path(), "data"), 32<<20)

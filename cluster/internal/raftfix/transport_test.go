@@ -14,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/lifetime"
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/cluster/transport"
+	"github.com/fencekv/fencekv/internal/trouble"
 	"github.com/fencekv/fencekv/test/kit/nodetest"
 )
 
@@ -41,7 +42,7 @@ func transportPair(t *testing.T, watch *storage.Watchdog) (*guardedTransport, *r
 	_, sender := raftTransport(senderID, senderKey, map[raft.ServerID]raft.ServerAddress{receiverID: at})
 	node := &Raft{
 		Self: receiverID, log: hclog.NewNullLogger(),
-		cfg:   Config{Life: lifetime.New(), Stores: &storage.Stores{Log: raft.NewInmemStore(), Watch: watch}},
+		cfg:   Config{Life: lifetime.New(), Stores: &storage.Stores{Log: raft.NewInmemStore(), Watch: watch}, Troubles: trouble.NewSet(t.Context().Done())},
 		hooks: Hooks{AddressOf: func(raft.ServerID) raft.ServerAddress { return "" }, LastApplied: func() uint64 { return 0 }},
 	}
 	node.raft.Store(startRaft(t, "b"))
