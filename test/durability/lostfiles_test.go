@@ -3,6 +3,7 @@
 package durability
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -111,7 +112,7 @@ func TestRescueAfterLossOfKey(t *testing.T) {
 		t.Fatalf("only the key file is gone, like a pipe: %v\n%s", err, output)
 	}
 
-	if err := os.RemoveAll(n.Data()); err != nil {
+	if err := errors.Join(os.Remove(rescue), os.RemoveAll(n.Data())); err != nil {
 		t.Fatal(err)
 	}
 	harness.Await(t, "the node to notice", func() bool { return n.Metrics(t)[`troubles{kind="files-lost"}`] == 1 })
