@@ -139,7 +139,7 @@ var plantedBuilds = []struct {
 		},
 	},
 	{
-		"changes a result together with its page",
+		"changes a result that the manual shows",
 		[]edit{{"httpapi/wire/codes_gen.go", `"stale_owner"`, `"stale_token"`}},
 		map[string][]string{"TestReleasedTests/manual": {"FAIL: TestTenMinutes"}},
 	},

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/fencekv/fencekv/test/kit/page"
 )
 
 var (
@@ -29,34 +31,60 @@ var (
 func TestReleasedTests(t *testing.T) {
 	released := upgradedRelease(t)
 	t.Run("manual", func(t *testing.T) {
-		const system = "test/system/*_test.go"
-		files := slices.Concat(filesWith(t, released, system, readsPages), changedFiles(t, released, glob(t, released, system)))
-		goTest(t, released, "test/system", testsIn(t, released, files))
+		t.Parallel() // it mostly waits, so the others can run beside it
+		if files := chooseSystemTests(t, released); len(files) > 0 {
+			goTest(t, released, "test/system", testsIn(t, released, files))
+		}
 	})
-	t.Run("go", func(t *testing.T) { runGoClientTests(t, released) })
-	t.Run("python", func(t *testing.T) {
-		var stories []string
-		for _, file := range changedFiles(t, released, glob(t, released, "clients/python/tests/*.py")) {
-			story := path.Base(file)
-			if !strings.HasPrefix(story, "test_") {
-				story = "test_.*" // all of them use it
+	t.Run("clients", func(t *testing.T) {
+		t.Parallel()
+		t.Run("go", func(t *testing.T) { runGoClientTests(t, released) })
+		t.Run("python", func(t *testing.T) { runPythonTests(t, released) })
+		t.Run("javascript", func(t *testing.T) {
+			if len(changedFiles(t, released, glob(t, released, "test/clients/javascript/*.js"))) > 0 {
+				goTest(t, released, "test/clients", "^TestJavaScript$")
 			}
-			stories = append(stories, story)
-		}
-		if len(stories) > 0 {
-			goTest(t, released, "test/clients", "^TestPython$/"+anyOf(stories))
-		}
+		})
+		t.Run("java", func(t *testing.T) {
+			if len(changedFiles(t, released, glob(t, released, "clients/java/src/test/java/io/fencekv/*.java"))) > 0 {
+				goTest(t, released, "test/clients", "^TestJava$/^JUnit$")
+			}
+		})
 	})
-	t.Run("javascript", func(t *testing.T) {
-		if len(changedFiles(t, released, glob(t, released, "test/clients/javascript/*.js"))) > 0 {
-			goTest(t, released, "test/clients", "^TestJavaScript$")
+}
+
+// chooseSystemTests returns the files that have changed, and those that read a page. With -short, that page must
+// have other examples today.
+func chooseSystemTests(t *testing.T, released string) []string {
+	const system = "test/system/*_test.go"
+	reads := readsPages
+	if testing.Short() {
+		var pages []string
+		root := Root(t)
+		for _, file := range append(glob(t, released, "docs/*/*.md"), "README.md") {
+			examples := func(source string) []page.Block { return page.Blocks(string(readFile(t, source, file))) }
+			if !exists(filepath.Join(root, file)) || !slices.Equal(examples(released), examples(root)) {
+				pages = append(pages, regexp.QuoteMeta(strings.TrimSuffix(strings.TrimPrefix(file, "docs/"), ".md")))
+			}
 		}
-	})
-	t.Run("java", func(t *testing.T) {
-		if len(changedFiles(t, released, glob(t, released, "clients/java/src/test/java/io/fencekv/*.java"))) > 0 {
-			goTest(t, released, "test/clients", "^TestJava$/^JUnit$")
+		t.Logf("pages with other examples: %q", pages)
+		reads = regexp.MustCompile(`\b(` + strings.Join(append(pages, "no page"), "|") + `)(\.md)?"`)
+	}
+	return slices.Concat(filesWith(t, released, system, reads), changedFiles(t, released, glob(t, released, system)))
+}
+
+func runPythonTests(t *testing.T, released string) {
+	var stories []string
+	for _, file := range changedFiles(t, released, glob(t, released, "clients/python/tests/*.py")) {
+		story := path.Base(file)
+		if !strings.HasPrefix(story, "test_") {
+			story = "test_.*" // all of them use it
 		}
-	})
+		stories = append(stories, story)
+	}
+	if len(stories) > 0 {
+		goTest(t, released, "test/clients", "^TestPython$/"+anyOf(stories))
+	}
 }
 
 // runGoClientTests puts the release's tests into today's source, because the release's nodes need its own

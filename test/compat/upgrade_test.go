@@ -93,9 +93,9 @@ func TestBackupsDuringUpgrade(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "backup.fksnap")
 		harness.Decode[wire.Written](t, n.Put(t, "key", binary, nil))
 		u.mustRun(binary, "backup", "--addr", n.Endpoint(), file)
-		u.mustRun(u.old, "verify", file)
+		u.mustRun(u.old, "verify", "--encryption-key-file", u.key, file)
 		harness.Decode[wire.Written](t, n.Put(t, "key", "after the backup", nil))
-		u.mustRun(binary, "restore", "--yes", "--addr", n.Endpoint(), file)
+		u.mustRun(binary, "restore", "--yes", "--encryption-key-file", u.key, "--addr", n.Endpoint(), file)
 		for _, n := range u.Nodes {
 			n.AwaitReady()
 			if a := n.Get(t, "key"); string(a.Body) != binary {
@@ -113,6 +113,7 @@ type upgrade struct {
 	from Release
 	old  string // its binary
 	tls  string // the directory with the certificates
+	key  string // the file with the voters' key; empty if they are plain
 	load *load  // nil if there is none
 
 	raised bool // finalizing has changed the level
@@ -124,9 +125,9 @@ func startUpgrade(t *testing.T, from Release) *upgrade {
 	flags := append(tlsFlags(u.tls), "--snapshot-entries", "1000",
 		"--max-requests", "100000000") // the limit on the rate of writes follows from it
 	if slices.Contains(releasesSince("0.5.0"), from) {
-		key := filepath.Join(t.TempDir(), "data.key")
-		run(t, ".", u.old, "access", "new-key", key)
-		flags = append(flags, "--encryption-key-file", key)
+		u.key = filepath.Join(t.TempDir(), "data.key")
+		run(t, ".", u.old, "access", "new-key", u.key)
+		flags = append(flags, "--encryption-key-file", u.key)
 	}
 	u.Cluster = startWith(t, u.old, harness.StartProtected, 3, flags...)
 	return u

@@ -22,7 +22,7 @@ const (
 const LeakWarning = "A pooler passes the holder's token on to clients that have no application_name or reset it, so they can write, too.\n" + leakAdvice
 
 const leakAdvice = "Set application_name_add_host = 1 and server_reset_query_always = 1 in pgbouncer.ini.\n" +
-	"Or protect the tables with --per-transaction, and begin each transaction with fencekv_use."
+	"Or protect the tables with --per-transaction, and begin each transaction with fencekv_use"
 
 // How often FindLeak tries to get the session that another client has just used.
 const (

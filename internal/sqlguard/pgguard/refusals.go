@@ -16,7 +16,7 @@ func (d *Database) CheckRule(ctx context.Context, r Rule) error {
 	}
 	if mixes, _ := d.MixesNames(ctx); mixes {
 		return errors.New("nothing was changed, because a pooler passes one client's application_name on to others, so a name can't safely show a token\n" +
-			"Add --per-transaction, and begin each transaction with fencekv_use.")
+			"Add --per-transaction, and begin each transaction with fencekv_use")
 	}
 	if leak, _ := d.FindLeak(ctx); leak == ProvenLeak {
 		return errors.New("nothing was changed, because a pooler would pass the holder's token on to clients that have no application_name or reset it\n" + leakAdvice)
@@ -34,7 +34,7 @@ func (d *Database) CheckHolder(ctx context.Context, lock string, leak Leak) erro
 		d.warn("the tables could not be checked: " + err.Error())
 	case lacksTrigger.Valid:
 		return fmt.Errorf("%s would accept late writes, because its trigger is missing or disabled, and this role can't restore it\n"+
-			"Run fencekv postgres repair as its owner. If your jobs replace the table, run that as a superuser.", lacksTrigger.String)
+			"Run fencekv postgres repair as its owner. If your jobs replace the table, run that as a superuser", lacksTrigger.String)
 	case trustsNames.Valid && leak == ProvenLeak:
 		return fmt.Errorf("a pooler would pass the token on to clients that have no application_name or reset it, so they could change %s\n%s",
 			trustsNames.String, leakAdvice)

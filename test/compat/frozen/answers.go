@@ -47,7 +47,11 @@ func (e *Exchange) Check(t testing.TB, c rawclient.Client) {
 		t.Errorf("%s %s: the release answered %d, this build %s", e.Method, e.Path, e.Status, a)
 		return
 	}
-	found := Differences("", e.Fields, fields)
+	want := maps.Clone(e.Fields)
+	if want["applied"] != nil { // up to 0.11.0, a refused resend said not_applied although its write was stored
+		want["outcome"] = "applied"
+	}
+	found := Differences("", want, fields)
 	if e.Fields == nil && !bytes.Equal(e.Value, a.Body) {
 		found = append(found, fmt.Sprintf("the value was %q and is %q", e.Value, a.Body))
 	}
