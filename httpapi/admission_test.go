@@ -15,7 +15,7 @@ import (
 func (f *fleetSite) rollOutInStages() uint64 {
 	f.t.Helper()
 	f.token = f.acquire("app/", "ci").Token
-	record := records.Record{Phase: wire.PhaseRolling, Token: f.token, Stages: &records.Stages{Stage: wire.Stage{Sizes: []string{"1"}, Number: 1}}}
+	record := records.Record{StoredPhase: wire.PhaseRolling, Token: f.token, Stages: &records.Stages{Stage: wire.Stage{Sizes: []string{"1"}, Number: 1}}}
 	f.txn(fmt.Sprintf(`{"op":"put","key":"app/web/rps","value":"2"},{"op":"put","key":%q,"value":%q}`, rollouts.RecordKey("app/web/"), record.Encode()))
 	return f.status().Revision
 }

@@ -317,7 +317,7 @@ func plantSecrets(t *testing.T) *vault {
 	previous := v.put(staged + "db").Revision
 	token := decode[wire.Granted](v.write("POST", wire.RouteAcquire+staged, `{"holder":"ci","ttlMs":60000}`)).Token
 	record := records.Record{
-		Phase: wire.PhaseRolling, Token: token, Previous: previous, Yields: true, Stages: &records.Stages{Stage: wire.Stage{Sizes: []string{"1"}, Number: 1}},
+		StoredPhase: wire.PhaseRolling, Token: token, Previous: previous, Yields: true, Stages: &records.Stages{Stage: wire.Stage{Sizes: []string{"1"}, Number: 1}},
 	}
 	v.write("POST", wire.RouteTxn, fmt.Sprintf(`{"resource":%q,"tokens":[%d],"ops":[{"op":"put","key":%q,"value":%q},{"op":"put","key":%q,"value":%q}]}`,
 		staged, token, staged+"db", secretOf(staged+"db")+"2", rollouts.RecordKey(staged), record.Encode()))

@@ -155,7 +155,7 @@ func TestRollbackToEmptyTree(t *testing.T) {
 	s.do("POST", "/v1/rollback/app/", to(first-1)).fails(wire.CodeInvalidRequest)
 	s.do("POST", "/v1/rollback/app/", to(first)).is(200, wire.Applied) // it only deletes, but some keys stay
 
-	s.do("PUT", "/v1/kv/"+rollouts.RecordKey("app/"), string((&records.Record{Phase: wire.PhaseRolling, Previous: early, Keys: 2}).Encode()))
+	s.do("PUT", "/v1/kv/"+rollouts.RecordKey("app/"), string((&records.Record{StoredPhase: wire.PhaseRolling, Previous: early, Keys: 2}).Encode()))
 	s.do("POST", "/v1/rollback/app/", to(early-1)).fails(wire.CodeInvalidRequest)
 	s.do("POST", "/v1/rollback/app/", to(early)).is(200, wire.Applied)
 	equal(t, "tree after the undo of its first rollout", "w=up", s.tree())
@@ -187,7 +187,7 @@ func TestReasonMakesNoRollback(t *testing.T) {
 	s.do("PUT", "/v1/kv/app/b", "1", reason).is(201, wire.Applied)
 	for _, phase := range []string{wire.PhaseRolling, wire.PhaseRolledBack} {
 		s.do("POST", "/v1/txn", fmt.Sprintf(`{"resource":"app/","ops":[{"op":"put","key":"app/b","value":%q},{"op":"put","key":%q,"value":%q}]}`,
-			phase, rollouts.RecordKey("app/"), (&records.Record{Phase: phase}).Encode())).is(200, wire.Applied)
+			phase, rollouts.RecordKey("app/"), (&records.Record{StoredPhase: phase}).Encode())).is(200, wire.Applied)
 	}
 
 	page, _ := s.changes()

@@ -65,7 +65,7 @@ func (s layerSite) next(query string, last wire.Config, change func()) wire.Conf
 func (s layerSite) stage(prefix string, change uint64, number int64, through uint64, changes ...string) uint64 {
 	s.t.Helper()
 	stages := &records.Stages{Stage: wire.Stage{Sizes: []string{"1"}, Number: number}, Through: through}
-	record := records.Record{Phase: wire.PhaseRolling, Revision: change, Stages: stages}
+	record := records.Record{StoredPhase: wire.PhaseRolling, Revision: change, Stages: stages}
 	changes = append(changes, rollouts.RecordKey(prefix)+"="+string(record.Encode()))
 	return decode[wire.Committed](s.transact(changes...).is(200, wire.Applied)).Revision
 }

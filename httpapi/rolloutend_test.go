@@ -26,7 +26,7 @@ func TestRolloutEndsOnce(t *testing.T) {
 			f := newFleetSite(t)
 			f.token = f.acquire("app/web/", "ci").Token
 			f.acquire(rollouts.PipelineLock("app/web/", f.token), "ci")
-			record := records.Record{Phase: wire.PhaseBaking, Token: f.token, Previous: f.status().Revision, Keys: 2, Yields: true}
+			record := records.Record{StoredPhase: wire.PhaseBaking, Token: f.token, Previous: f.status().Revision, Keys: 2, Yields: true}
 			f.txn(fmt.Sprintf(`{"op":"put","key":"app/web/rps","value":"2"},{"op":"put","key":%q,"value":%q}`, rollouts.RecordKey("app/web/"), record.Encode()))
 			f.node.pass(c.after)
 

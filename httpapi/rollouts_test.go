@@ -59,7 +59,7 @@ func (f *fleetSite) rollOut() {
 	f.t.Helper()
 	f.token = f.acquire("app/", "ci").Token
 	f.acquire(rollouts.PipelineLock("app/web/", f.token), "ci")
-	record := records.Record{Phase: wire.PhaseRolling, Holder: "ci", Token: f.token, Changes: 1, Keys: 2}
+	record := records.Record{StoredPhase: wire.PhaseRolling, Holder: "ci", Token: f.token, Changes: 1, Keys: 2}
 	f.txn(fmt.Sprintf(`{"op":"put","key":"app/web/rps","value":"2"},{"op":"put","key":%q,"value":%q}`, rollouts.RecordKey("app/web/"), record.Encode()))
 }
 
@@ -171,7 +171,7 @@ func TestRolloutKeepsToRights(t *testing.T) {
 	f.headers = []string{g.bearer("web")}
 	equal(t, "reason for web", "", f.status().Consumers[0].Reason)
 
-	record := records.Record{Phase: wire.PhaseRolledBack, Failure: "hidden"}
+	record := records.Record{StoredPhase: wire.PhaseRolledBack, Failure: "hidden"}
 	for _, prefix := range []string{"app/web/", "app/bill/"} {
 		g.as("ops", "PUT", "/v1/kv/"+rollouts.RecordKey(prefix), string(record.Encode())).is(201, wire.Applied)
 	}

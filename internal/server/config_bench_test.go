@@ -119,7 +119,7 @@ func (f *fleet) change(b *testing.B, staged bool) time.Duration {
 		return f.deliver(b, put)
 	}
 	stage := func(number int64) fsm.Op {
-		record := records.Record{Phase: wire.PhaseRolling, Stages: &records.Stages{Stage: wire.Stage{Sizes: []string{"1"}, Number: number}}}
+		record := records.Record{StoredPhase: wire.PhaseRolling, Stages: &records.Stages{Stage: wire.Stage{Sizes: []string{"1"}, Number: number}}}
 		return &fsm.Put{Key: rollouts.RecordKey("cfg/0/"), Value: record.Encode()}
 	}
 	held := f.deliver(b, put, stage(1))

@@ -86,7 +86,7 @@ func (f *largeFleet) reportAll(state string) {
 func (f *largeFleet) beginRollout(sizes ...string) {
 	change := f.change()
 	f.record = records.Record{
-		Phase: wire.PhaseRolling, Previous: change - 1, Revision: change, Changes: 1,
+		StoredPhase: wire.PhaseRolling, Previous: change - 1, Revision: change, Changes: 1,
 		KnowsUnrelated: true, RepeatTrial: true, AllowsStops: true,
 		Stages: &records.Stages{Stage: wire.Stage{Sizes: sizes, Number: 1}},
 	}

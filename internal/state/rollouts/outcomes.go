@@ -180,7 +180,7 @@ func decodePast(values []*fsm.Value) (records []pastRecord, size int) {
 	const recordBytes = 56
 	for _, stored := range values {
 		if r := decodeRecord(stored); r != nil && r.Previous != 0 { // otherwise the run has only watched the keys
-			records = append(records, pastRecord{r.Previous, r.Revision, r.Phase, stored.Revision})
+			records = append(records, pastRecord{r.Previous, r.Revision, r.StoredPhase, stored.Revision})
 		}
 	}
 	return slices.CompactFunc(records, func(a, b pastRecord) bool { return a.previous == b.previous }), recordBytes * cap(records)

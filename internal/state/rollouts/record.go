@@ -23,7 +23,7 @@ import (
 type Live struct {
 	records.Record // requests share its maps and slices, so don't change their contents
 
-	Phase  string // also stuck or superseded
+	Phase  string // the StoredPhase, or else stuck or superseded
 	Author string // who has run the pipeline
 	Person wire.Person
 	Value  *fsm.Value // that holds the Record
@@ -99,7 +99,7 @@ func RecordsUndo(txn *fsm.Txn) bool {
 	for key, put := range fsm.Writes(txn) {
 		if put != nil && strings.HasSuffix(key, recordSuffix) && key == RecordKey(txn.Resource) {
 			var r records.Record
-			return json.Unmarshal(put.Value, &r) == nil && r.Phase == wire.PhaseRolledBack
+			return json.Unmarshal(put.Value, &r) == nil && r.StoredPhase == wire.PhaseRolledBack
 		}
 	}
 	return false
@@ -172,7 +172,7 @@ func readStoredAt(s *fsm.State, prefix string, revision uint64) *Live {
 	if shared == nil {
 		return nil
 	}
-	r := &Live{Record: *shared, Phase: shared.Phase, Author: shared.Author, Person: shared.Person, Value: stored}
+	r := &Live{Record: *shared, Phase: shared.StoredPhase, Author: shared.Author, Person: shared.Person, Value: stored}
 	if s.Level() < fsm.Level6 { // older nodes must come to the same result
 		r.SetPolicy(records.SingleTrial)
 	}

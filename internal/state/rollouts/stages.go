@@ -28,7 +28,7 @@ func (r *Live) describeStage() *wire.Stage {
 
 // holdsBack reports whether the rollout is unfinished, and its last stage is not open yet.
 func (r *Live) holdsBack() bool {
-	return r != nil && r.Stages != nil && IsUnfinished(r.Phase) && max(r.Stages.Number, 1) <= int64(len(r.Stages.Sizes))
+	return r != nil && IsUnfinished(r.Phase) && r.HasStagesLeft()
 }
 
 // admits reports whether a report, which may be nil, belongs to one of the stages that are open.

@@ -66,7 +66,7 @@ func (d *decision) assessStage() (finding, Failure) {
 	if isCanary && Survivors(d.Status) == nil { // otherwise the stage's clock times each service by itself
 		d.canaries++
 	}
-	if n.More > 0 || d.Record.Phase != wire.PhaseBaking {
+	if n.More > 0 || d.Record.StoredPhase != wire.PhaseBaking {
 		d.unbaked = true
 	}
 	return mustAdmit, NoFailure

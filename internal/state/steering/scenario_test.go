@@ -105,7 +105,7 @@ func (r *run) follow(line string) {
 
 func (r *run) start(words []string) {
 	settings := Settings{Timeout: time.Minute, MinConsumers: 1}
-	record := records.Record{Phase: wire.PhaseRolling, Token: token, Revision: revision}
+	record := records.Record{StoredPhase: wire.PhaseRolling, Token: token, Revision: revision}
 	for _, word := range words {
 		switch name, value, _ := strings.Cut(word, "="); name {
 		case "stages":
@@ -167,7 +167,7 @@ func dump(s State) string { return fmt.Sprintf("%+v %s %+v", s, s.Record.Encode(
 
 // status returns a status with the stored record. Words such as "healthy=2" set its fields.
 func (r *run) status(words []string) *wire.RolloutStatus {
-	s := &wire.RolloutStatus{Rollout: &wire.Rollout{Phase: r.stored.Phase, Token: token}, Stages: &wire.StageProgress{Trials: &wire.Trials{}}}
+	s := &wire.RolloutStatus{Rollout: &wire.Rollout{Phase: r.stored.StoredPhase, Token: token}, Stages: &wire.StageProgress{Trials: &wire.Trials{}}}
 	s.StoreRevision = 1
 	if st := r.stored.Stages; st != nil {
 		s.Rollout.Stage = new(st.Stage)

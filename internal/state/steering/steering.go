@@ -114,10 +114,7 @@ func (s *State) NeedsAllConsumers() bool {
 }
 
 // HoldsBack reports whether the open stage is not the last one.
-func (s *State) HoldsBack() bool {
-	st := s.Record.Stages
-	return st != nil && st.Number <= int64(len(st.Sizes))
-}
+func (s *State) HoldsBack() bool { return s.Record.HasStagesLeft() }
 
 // BakeEnd returns when the current bake ends, if nothing happens.
 func (s *State) BakeEnd() time.Time { return s.bake.end }

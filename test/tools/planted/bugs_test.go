@@ -257,7 +257,7 @@ var bugs = []bug{
 	{
 		what: "unattended: a node stores the phase stuck, which releases all instances",
 		file: "httpapi/internal/unattended/run.go", old: "if err := r.store(ctx, &r.live.Record); err != nil {",
-		new: "r.live.Record.Phase = r.live.Phase\n\tif err := r.store(ctx, &r.live.Record); err != nil {",
+		new: "r.live.StoredPhase = r.live.Phase\n\tif err := r.store(ctx, &r.live.Record); err != nil {",
 	},
 	{
 		what: "unattended: a node takes the phase stuck for a lost lock, and never gets to the end",

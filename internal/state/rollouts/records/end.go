@@ -48,7 +48,7 @@ func (r *Record) sign(by Ender) { r.EndedBy, r.Author, r.Person = by.Name, by.Au
 // AcceptUnderLock keeps the change of a stuck rollout. Its caller has the lock, so no pipeline is left to yield.
 func (r *Record) AcceptUnderLock() { r.end(wire.PhaseDone) }
 
-func (r *Record) end(phase string) { r.Phase, r.Unattended, r.Left = phase, nil, "" }
+func (r *Record) end(phase string) { r.StoredPhase, r.Unattended, r.Left = phase, nil, "" }
 
 // Padded returns a copy that is as large as the record gets with a failure of some length. It is for dry runs.
 func (r *Record) Padded(failure int) Record {

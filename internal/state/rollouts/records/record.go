@@ -16,7 +16,8 @@ import (
 
 // Record is the stored form. An older node drops the fields that it doesn't know when it writes.
 type Record struct {
-	Phase    string `json:"phase"`
+	StoredPhase string `json:"phase"` // never stuck or superseded, which follow from the rest of the store
+
 	Holder   string `json:"holder"`
 	Token    uint64 `json:"token"`
 	Revision uint64 `json:"revision,omitempty"` // of the change; 0 if that is the revision of the record
@@ -63,16 +64,18 @@ func (r *Record) Encode() []byte {
 }
 
 // IsOpen reports whether the record has no end. Its rollout is then running, stuck or superseded.
-func (r *Record) IsOpen() bool { return r.Phase == wire.PhaseRolling || r.Phase == wire.PhaseBaking }
+func (r *Record) IsOpen() bool {
+	return r.StoredPhase == wire.PhaseRolling || r.StoredPhase == wire.PhaseBaking
+}
 
 // IsValid is false if somebody uses the key for something else.
 func (r *Record) IsValid() bool {
-	return r.IsOpen() || r.Phase == wire.PhaseDone || r.Phase == wire.PhaseRolledBack
+	return r.IsOpen() || r.StoredPhase == wire.PhaseDone || r.StoredPhase == wire.PhaseRolledBack
 }
 
 // Begin returns the first record of a run that has the lock with a token. changes is 0 if the run only watches.
 func Begin(holder string, token uint64, changes int, reason string) Record {
-	return Record{Phase: wire.PhaseRolling, Holder: holder, Token: token, Changes: int64(changes), Reason: reason, Yields: true, KnowsUnrelated: true}
+	return Record{StoredPhase: wire.PhaseRolling, Holder: holder, Token: token, Changes: int64(changes), Reason: reason, Yields: true, KnowsUnrelated: true}
 }
 
 // PlanTree notes how many keys the run leaves, and a revision with the keys before the change. That is 0 if an abort
@@ -86,7 +89,7 @@ func (r *Record) InheritReason(reason string) { r.Reason = reason }
 func (r *Record) Stored(revision uint64) { r.Revision = cmp.Or(r.Revision, revision) }
 
 // BeginBake shows that the consumers of the open stage work.
-func (r *Record) BeginBake() { r.Phase = wire.PhaseBaking }
+func (r *Record) BeginBake() { r.StoredPhase = wire.PhaseBaking }
 
 // NotePassed notes that a process of a service has outlasted the bake, and reports whether that is news.
 func (r *Record) NotePassed(s wire.Survivors) bool {

@@ -65,6 +65,11 @@ func (st *Stages) HasSuccessor(created uint64) bool {
 	return found
 }
 
+// HasStagesLeft reports whether the record has stages, and the last one, which admits everybody, is not open yet.
+func (r *Record) HasStagesLeft() bool {
+	return r.Stages != nil && max(r.Stages.Number, 1) <= int64(len(r.Stages.Sizes))
+}
+
 // PlanStages opens the first stage, and admits nobody. deleted has the keys that the change deletes, without the prefix.
 func (r *Record) PlanStages(sizes, deleted []string) {
 	r.Stages = &Stages{Stage: wire.Stage{Sizes: sizes, Number: 1}, Deleted: deleted}
@@ -99,7 +104,7 @@ func (r *Record) AdmitMore(p *wire.StageProgress, revision uint64) bool {
 // OpenNextStage ends the stage that has passed with the progress at a revision.
 func (r *Record) OpenNextStage(p *wire.StageProgress, revision uint64) {
 	st := r.Stages
-	r.Phase = wire.PhaseRolling
+	r.StoredPhase = wire.PhaseRolling
 	st.Number++
 	st.Chosen, st.Places = revision, p.Admitted+p.Unaffected
 	if r.Policy().HasSuccessors() { // they may still get successors
