@@ -3842,6 +3842,10 @@ components:
         untested: {$ref: '#/components/schemas/Untested'}
         cures: {type: boolean, description: As in the status of the prefix.}
         heldBack: {$ref: '#/components/schemas/HeldBack'}
+        canaries:
+          type: array
+          items: {$ref: '#/components/schemas/Canary'}
+          description: As in the status of the prefix.
         continuedBy: {type: string, description: As in its rollout.}
 
     Untested:
@@ -3880,6 +3884,27 @@ components:
         lasting:
           type: boolean
           description: That has been so for longer than health checks take to notice the end of an outage.
+
+    Canary:
+      type: object
+      description: >-
+        The consumer that tries the newest keys of a service. The others keep their values until it
+        passes its health check. To release them, put `revision` as text into the key `rollouts/` +
+        `prefix` + `@accepted`.
+      required: [name, state, waiting]
+      properties:
+        name: {type: string}
+        state:
+          type: string
+          description: >-
+            `waiting` until it has begun, then `trying` or `refused`. It is `lost` if it has ended
+            before it was healthy.
+        failing: {type: boolean, description: "A check has failed, it refuses the keys, or it is lost."}
+        failure: {type: string, description: A clause after its name. It lacks the details that you may not read.}
+        waiting: {type: integer, format: int64, description: How many other consumers of its service wait for it.}
+        prefix: {type: string, description: It has the newest write for which they wait. Absent if you may not read it.}
+        revision: {type: integer, format: int64, description: Of that write or restore. Absent with `prefix`.}
+        restored: {type: boolean, description: They also wait because of a restore.}
 
     Flapping:
       type: object
@@ -4212,6 +4237,10 @@ components:
               description: Those that follow the prefix, by name. At most 10.
             flapping: {$ref: '#/components/schemas/Flapping'}
             heldBack: {$ref: '#/components/schemas/HeldBack'}
+            canaries:
+              type: array
+              items: {$ref: '#/components/schemas/Canary'}
+              description: Those for which consumers wait, the failing ones first. At most 10.
             heldBy:
               type: string
               description: The prefix of a rollout here, above or below, that has stages left to open.

@@ -222,6 +222,7 @@ type FollowedTree struct {
 	Untested *Untested `json:"untested,omitempty"`
 	Cures    bool      `json:"cures,omitempty"`
 	HeldBack *HeldBack `json:"heldBack,omitempty"`
+	Canaries []Canary  `json:"canaries,omitempty"`
 
 	ContinuedBy string `json:"continuedBy,omitempty"` // as in its Rollout
 }
@@ -250,6 +251,7 @@ type RolloutStatus struct {
 	SickServices []SickService `json:"sickServices,omitempty"` // that follow the prefix, by name; at most 10
 	Flapping     *Flapping     `json:"flapping,omitempty"`     // nil if no consumer flaps
 	HeldBack     *HeldBack     `json:"heldBack,omitempty"`     // nil unless a consumer that is held back works
+	Canaries     []Canary      `json:"canaries,omitempty"`     // for which consumers wait, the failing ones first; at most 10
 
 	HeldBy string         `json:"heldBy,omitempty"` // prefix of a rollout here, above or below, that has stages left to open
 	Stages *StageProgress `json:"stages,omitempty"` // only with ?stages=true
