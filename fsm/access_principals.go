@@ -11,6 +11,7 @@ type accessTable struct {
 	accessRevision uint64
 	principals     sortedMap[string, *Principal]  // by name
 	credentials    sortedMap[string, *Credential] // by ID
+	created        sortedMap[string, uint64]      // see CreatedAt
 
 	// Copies of the table share these until they change, so that other commands don't pay for them.
 	issuers         *[]*Issuer                       // in order of name; a pointer keeps Access comparable
@@ -25,6 +26,7 @@ func newAccessTable() accessTable {
 	return accessTable{
 		principals:  newSortedMap[string, *Principal](),
 		credentials: newSortedMap[string, *Credential](),
+		created:     newSortedMap[string, uint64](),
 
 		issuers:         new([]*Issuer),
 		logins:          newSortedMap[string, *Login](),
@@ -147,6 +149,9 @@ func (d *draft) changeAccess(op *ChangeAccess) *Decision {
 		return refusal
 	}
 	next.accessRevision = d.nextRevision()
+	if d.s.level >= Level7 {
+		next.noteCreations(op, &d.s.accessTable)
+	}
 	d.s.accessTable = next
 	return nil
 }

@@ -93,6 +93,9 @@ func (t *accessTable) encodeAccessTable(e *codec.Encoder) {
 	for p := range t.Principals() {
 		EncodePrincipal(e, p)
 	}
+	for _, revision := range t.Creations() {
+		e.Uint(revision)
+	}
 	for c := range t.Credentials() {
 		EncodeCredential(e, c)
 	}

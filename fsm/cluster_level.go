@@ -45,6 +45,7 @@ const (
 	Level6 = 6
 
 	// Level7 notes where the revisions of a new store begin, so that it knows those of an earlier one (IsForeign).
+	// It also notes when a principal is created (CreatedAt).
 	// A backup says whether its cluster was encrypted (snapshot.WriteMarkedBackup).
 	Level7 = 7
 )

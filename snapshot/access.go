@@ -30,9 +30,33 @@ func addAccess(builder *fsm.Builder, record any) {
 		builder.AddCredential(record)
 	case *fsm.Issuer:
 		builder.AddIssuer(record)
+	case creation:
+		builder.SetCreatedAt(record.principal, record.revision)
 	case loginLimit:
 		builder.SetMaxTTL(record.issuer, record.maxTTLMs)
 	case signOn:
 		builder.SetSignOn(record.issuer, record.settings, record.groups)
 	}
+}
+
+// creation has fsm.State.CreatedAt for one principal.
+type creation struct {
+	principal string
+	revision  uint64
+}
+
+func (w *writer) writeCreations(s *fsm.State) {
+	for principal, revision := range s.Creations() {
+		w.startRecord()
+		w.record.String(principal)
+		w.record.Uint(revision)
+		w.writeRecord(kindCreation, creation{principal, revision})
+	}
+}
+
+func (c *checker) checkCreation(r creation) error {
+	if r.revision == 0 || r.revision > c.header.Revision {
+		return errNumber
+	}
+	return c.checkOrder(kindCreation, r.principal)
 }

@@ -112,6 +112,8 @@ func (c *checker) checkRecord(k kind, record any) error {
 		err = c.checkWindows(record)
 	case firstRevision:
 		err = c.checkFirstRevision(record)
+	case creation:
+		err = c.checkCreation(record)
 	case encryptedSource:
 		err = c.checkOrder(k, "the only one")
 	case *fsm.Waiter:

@@ -94,6 +94,7 @@ const (
 	// From format 7 on.
 	kindFirstRevision
 	kindEncryptedSource
+	kindCreation
 
 	kinds // one more than the highest
 )
@@ -112,6 +113,7 @@ var kindNames = [...]string{
 	kindSignOn: "settings for sign-on", kindPerson: "person",
 	kindHashRun: "hashes of requests", kindWindows: "windows of requests",
 	kindFirstRevision: "first revision", kindEncryptedSource: "mark of an encrypted cluster",
+	kindCreation: "creation of a principal",
 }
 
 func (k kind) String() string {

@@ -352,6 +352,8 @@ func (r *reader) decode(fields []byte) error {
 		record = decodeWindows(d)
 	case kindFirstRevision:
 		record = firstRevision(d.Uint())
+	case kindCreation:
+		record = creation{d.String(fsm.MaxKeyBytes), d.Uint()}
 	case kindEncryptedSource:
 		record = encryptedSource{}
 	case kindWaiter:

@@ -54,3 +54,26 @@ func TestMarkOfEncryptedCluster(t *testing.T) {
 		}
 	}
 }
+
+// If this fails, a node forgets at a restart that a principal is newer than a value with its name.
+func TestCreationOfPrincipal(t *testing.T) {
+	createdAt := func(level, revision uint64) []byte {
+		b := fsm.NewBuilder(fsm.Header{Level: level, Revision: 9, Settings: fsm.DefaultSettings()})
+		b.AddPrincipal(&fsm.Principal{Name: "ci"})
+		b.SetCreatedAt("ci", revision)
+		s, err := b.State()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return written(t, s)
+	}
+	read, _, err := snapshot.Read(bytes.NewReader(createdAt(fsm.Level7, 8)), snapshot.NoLimit)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := read.CreatedAt("ci"); got != 8 {
+		t.Errorf("ci was created at revision %d, want 8", got)
+	}
+	wantCorrupt(t, "in format 6", createdAt(fsm.Level6, 8))
+	wantCorrupt(t, "a revision to come", createdAt(fsm.Level7, 10))
+}

@@ -190,6 +190,9 @@ func (w *writer) writeState(s *fsm.State) {
 	w.writeHashes(s)
 	w.writeWindows(s.Windows())
 	w.writeSource(s)
+	if !w.backup { // a restore ends all that was begun in a principal's name
+		w.writeCreations(s)
+	}
 }
 
 func (w *writer) writeRequests(k kind, records iter.Seq[*fsm.Record]) {
