@@ -322,28 +322,37 @@ func (c *fleetChange) wasPaused() bool { return c.pause.until.Load() != nil }
 
 func (w *world) isSettled() bool { return !w.repository.hasRunningJob() && !w.isCovered() }
 
-// isCovered reports whether a node must continue the latest rollout if its job is gone: its change is the last write
-// under the layer, and it has had no end since.
-func (w *world) isCovered() bool { return w.wasCovered(newestRevision) }
+// isCovered reports whether a node must continue the latest rollout if its job is gone.
+func (w *world) isCovered() bool {
+	continues, _ := w.dutiesBefore(newestRevision)
+	return continues
+}
 
-// wasCovered is isCovered for the store before a revision.
-func (w *world) wasCovered(before uint64) bool {
-	var written uint64
-	for _, s := range w.writes {
-		if strings.HasPrefix(s.key, w.repository.layer) && s.revision < before {
-			written = s.revision
+// dutiesBefore says what a node owes to the latest rollout in the store before a revision. It may undo one that has no
+// end, and whose keys nobody has written since. It continues that unless other keys were written, and stages are left.
+func (w *world) dutiesBefore(before uint64) (continues, mayUndo bool) {
+	records := slices.DeleteFunc(slices.Clone(w.repository.records), func(r storedRecord) bool { return r.revision >= before })
+	for _, r := range slices.Backward(records) {
+		if r.hasEnded() {
+			break
+		}
+		own, hasOthers := map[string]bool{}, false
+		for _, s := range w.writes {
+			switch {
+			case !strings.HasPrefix(s.key, w.repository.layer), s.revision < r.revision, s.revision >= before:
+			case s.revision == r.revision:
+				own[s.key] = true
+			case own[s.key]:
+				return false, false
+			default:
+				hasOthers = true
+			}
+		}
+		if len(own) > 0 {
+			return !hasOthers || !records[len(records)-1].holdsBack(), true
 		}
 	}
-	for _, r := range slices.Backward(w.repository.records) {
-		switch {
-		case r.revision >= before:
-		case r.hasEnded():
-			return false
-		case r.revision == written:
-			return true
-		}
-	}
-	return false
+	return false, false
 }
 
 func (w *world) noteRecord(k wire.WatchedKey) {
@@ -368,8 +377,10 @@ func (w *world) noteRecord(k wire.WatchedKey) {
 // checkEndByNode is called when the model has seen the keys that were written together with the record.
 func (w *world) checkEndByNode(c *fleetChange, end storedRecord) {
 	tally.add("checked: a node has ended a rollout as "+end.Phase, 1)
+	continues, mayUndo := w.dutiesBefore(end.revision)
+	mayEnd := continues || mayUndo && end.Phase == wire.PhaseRolledBack
 	switch {
-	case time.Since(w.failover) > election && !w.wasCovered(end.revision): // the model's two watches may differ until then
+	case time.Since(w.failover) > election && !mayEnd: // the model's two watches may differ until then
 		w.breaks(orphanEnds, "a node has ended a rollout that it must leave alone")
 	case end.Phase == wire.PhaseDone:
 		w.checkSuccess(c, end.at)

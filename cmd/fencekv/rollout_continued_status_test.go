@@ -120,8 +120,8 @@ func TestStatusOfUnattendedRollout(t *testing.T) {
 			code    int
 			pattern string
 		}{
-			{orphanedStatus("n1"), status, 0, "continued by +node n1\n(.*\n)*.* will finish or undo it" + calm},
-			{orphanedStatus("n1"), "rollout status", 0, "app/ +stuck, continued by node n1"},
+			{orphanedStatus("n1"), status, 0, "^state +continuing: .*\n(.*\n)*.* will finish or undo it" + calm},
+			{orphanedStatus("n1"), "rollout status", 0, "app/ +continuing on node n1"},
 			{failing, status, wire.ExitRollout, "current keys\nThe pipeline is gone. Node n1 .* about to undo its change" + calm},
 			{failing, "rollout status", wire.ExitRollout, "1 consumer fails since .*\n.* about to undo its change" + calm},
 			{orphanedStatus(""), status, wire.ExitRollout, "The leader should continue it.*\nTo undo it"},

@@ -107,9 +107,6 @@ func TestLeaderUndoesRollout(t *testing.T) {
 				s.killAfter(2*time.Second, badMerge, flags)
 				time.Sleep(client.DefaultTTL + 10*time.Second)
 				s.nodeHasEnded(wire.PhaseRolledBack)
-				if r := s.rollout(); strings.Contains(r.Failure, "no database") {
-					t.Errorf("a node can't mask passwords, but has stored the text of a consumer: %q", r.Failure)
-				}
 				time.Sleep(10 * time.Second)
 				s.allHave("password=old")
 				s.merge("{password: old, size: 2}", "--unattended").ends(0, "rolled out")
@@ -157,7 +154,7 @@ func TestOthersWinOverLeader(t *testing.T) {
 		},
 		"hotfix": func(s *shop) {
 			s.fencekv("put app/other 1"+s.asAdmin, "", 0, "")
-			s.staysStuck("written or restored")
+			s.staysStuck("other keys")
 			s.have("size=2", "w1")
 		},
 		"next merge": func(s *shop) {

@@ -208,7 +208,7 @@ func (e *ending) plan(state *fsm.State, r *rollouts.Live) (*fsm.Txn, error) {
 
 // PlanAbort returns what undoes a rollout in one transaction. One in stages outlasts later changes, which must stay.
 func PlanAbort(state *fsm.State, prefix string, r *rollouts.Live) ([]history.KeyChange, error) {
-	if r.Stages != nil {
+	if r.Stages != nil || r.IsIntact(state, prefix) {
 		changes, err := r.PlanUndo(state, prefix, prefix)
 		return changes, goneProblem(err, history.Tree, state, prefix)
 	}

@@ -15,7 +15,7 @@ var (
 	rolloutCache  = prometheus.NewDesc("fencekv_rollout_cache_bytes", "Memory of decoded reports and records. Near its limit of 32 MiB, status gets slower.", nil, nil)
 	followedTrees = prometheus.NewDesc("fencekv_followed_trees", "Prefixes with consumers or an unfinished rollout. Only the worst 100 have series.", nil, nil)
 	changeState   = prometheus.NewDesc("fencekv_change_state", "1 for the state of the newest change of a followed prefix, and 0 for the others.", []string{"prefix", "state"}, nil)
-	continued     = prometheus.NewDesc("fencekv_change_continued", "1 for a prefix whose stuck rollout a node continues.", []string{"prefix"}, nil)
+	continued     = prometheus.NewDesc("fencekv_change_continued", "1 for a prefix whose rollout a node continues, because its pipeline is gone.", []string{"prefix"}, nil)
 	consumers     = prometheus.NewDesc("fencekv_consumers", "Consumers of a prefix. Those that lag also count as trying or waiting.", []string{"prefix", "state"}, nil)
 	refusalCauses = prometheus.NewDesc("fencekv_refusal_causes", "Causes for which consumers fail: found in a change of the prefix, or unclear for its consumers.", []string{"prefix", "state"}, nil)
 	sickCauses    = prometheus.NewDesc("fencekv_sickness_causes", "Those of fencekv_refusal_causes whose consumers all run, and fail their health checks.", []string{"prefix", "state"}, nil)
@@ -52,6 +52,9 @@ func (c treeCollector) Collect(to chan<- prometheus.Metric) {
 		to <- prometheus.MustNewConstMetric(refusalCauses, prometheus.GaugeValue, n, labels[:]...)
 	}
 	for _, t := range trees[:min(len(trees), maxTrees)] {
+		if t.ContinuedBy != "" { // only what needs a person is stuck
+			t.State = wire.RolloutRolling
+		}
 		for _, state := range []string{wire.RolloutRolling, wire.RolloutHealthy, wire.RolloutRefused, wire.RolloutStuck} {
 			to <- prometheus.MustNewConstMetric(changeState, prometheus.GaugeValue, map[bool]float64{true: 1}[t.State == state], t.Prefix, state)
 		}

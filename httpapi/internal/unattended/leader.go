@@ -4,8 +4,8 @@
 // nothing that another leader would need. Three rules make that safe:
 //
 //  1. It acts as the principal that has stored the record, so the log refuses what that one couldn't do.
-//  2. Each write depends on the record's revision, and on an unchanged tree. So everybody else wins, and so does a
-//     newer leader, whose first step is to write the record.
+//  2. Each write depends on the record's revision, and on the tree that it has last read. So everybody else wins,
+//     and so does a newer leader, whose first step is to write the record.
 //  3. It holds the lock of the prefix only for a write, and gives way to anybody who has just had it.
 package unattended
 
@@ -22,12 +22,7 @@ import (
 	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
-const (
-	searchInterval = 2 * time.Second
-
-	// maxRuns limits the rollouts that are continued at once. The others wait, and count as stuck.
-	maxRuns = 16
-)
+const searchInterval = 2 * time.Second
 
 // Leader continues rollouts while its node leads.
 type Leader struct {
@@ -65,7 +60,7 @@ type orphan struct {
 
 // Run returns when ctx has ended, and all runs have released their locks.
 func (l *Leader) Run(ctx context.Context) {
-	l.running, l.ended = map[rolloutID]bool{}, make(chan *orphan, maxRuns)
+	l.running, l.ended = map[rolloutID]bool{}, make(chan *orphan)
 	l.waiting = map[rolloutID]*orphan{}
 	ticker := time.NewTicker(searchInterval)
 	defer ticker.Stop()
@@ -85,7 +80,8 @@ func (l *Leader) Run(ctx context.Context) {
 	}
 }
 
-// search starts a run for each orphan whose turn has come. Runs check everything again, so an old state will do.
+// search starts a run for each orphan whose turn has come. An undo is brief, so it needs no place. Runs check
+// everything again, so an old state will do.
 func (l *Leader) search(ctx context.Context) {
 	known := l.waiting
 	l.waiting = map[rolloutID]*orphan{}
@@ -93,7 +89,7 @@ func (l *Leader) search(ctx context.Context) {
 		return
 	}
 	state, _ := l.Node.Stale()
-	for prefix, r := range rollouts.Orphans(state, l.Now()) {
+	for prefix, r := range rollouts.Undoable(state, l.Now()) {
 		id := rolloutID{prefix, r.Token}
 		if l.running[id] {
 			continue
@@ -103,13 +99,15 @@ func (l *Leader) search(ctx context.Context) {
 			o = &orphan{rolloutID: id, turn: newTurn(prefix, r.Token)}
 		}
 		o.turn.observe(state)
-		if !o.turn.hasCome() || o.refused == r.Value.Revision || len(l.running) == maxRuns {
+		run := newRun(l, o, state, r)
+		work := run.choose(ctx, len(l.running) < rollouts.MaxContinued)
+		if work == nil {
 			l.waiting[id] = o
 			continue
 		}
 		l.running[id] = true
 		go func() {
-			newRun(l, o, r).perform(ctx)
+			run.perform(ctx, work)
 			l.ended <- o
 		}()
 	}

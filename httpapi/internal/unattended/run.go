@@ -42,19 +42,38 @@ type run struct {
 	live     *rollouts.Live // in that state
 }
 
-func newRun(l *Leader, o *orphan, r *rollouts.Live) *run {
-	return &run{orphan: o, leader: l, log: l.Log.With("prefix", o.prefix, "revision", r.Revision), recorded: r.Value.Revision}
+func newRun(l *Leader, o *orphan, state *fsm.State, r *rollouts.Live) *run {
+	log := l.Log.With("prefix", o.prefix, "revision", r.Revision)
+	return &run{orphan: o, leader: l, log: log, recorded: r.Value.Revision, state: state, live: r}
 }
 
-func (r *run) perform(ctx context.Context) {
+// choose returns what the run has to do now, or nil.
+func (r *run) choose(ctx context.Context, hasPlace bool) func(context.Context) error {
+	defer r.survivePanic()
+	if !r.turn.hasCome() || r.refused == r.recorded {
+		return nil
+	}
+	if hasPlace && r.live.IsOrphan(r.state, r.prefix, r.leader.Now()) {
+		return r.steer
+	}
+	if _, undoes := steering.WouldUndo(r.leader.Name, r.live.Record, r.status(ctx), time.Now()); undoes {
+		return r.undoOnly
+	}
+	return nil
+}
+
+// survivePanic is needed because users write the record, and each new leader would die of it.
+func (r *run) survivePanic() {
+	if p := recover(); p != nil {
+		r.refused = r.recorded
+		r.log.Error("can't continue a rollout", "panic", p, "stack", string(debug.Stack()))
+	}
+}
+
+func (r *run) perform(ctx context.Context, work func(context.Context) error) {
 	defer r.releaseLease(ctx)
-	defer func() {
-		if p := recover(); p != nil { // users write the record, and each new leader would die of it
-			r.refused = r.recorded
-			r.log.Error("can't continue a rollout", "panic", p, "stack", string(debug.Stack()))
-		}
-	}()
-	err := r.steer(ctx)
+	defer r.survivePanic()
+	err := work(ctx)
 	switch {
 	case err == nil:
 	case isRefusal(err):
@@ -88,11 +107,10 @@ func (r *run) steer(ctx context.Context) error {
 		if err := r.renewLease(ctx); err != nil {
 			return err
 		}
-		if err := r.read(ctx); err != nil {
+		if err := r.read(ctx, (*rollouts.Live).IsOrphan); err != nil {
 			return err
 		}
-		facts.Status = r.leader.Status(ctx, r.state, r.principal(), rollouts.Query{Prefix: r.prefix, Limit: listedConsumers, Stages: true})
-		facts.Status.StoreRevision, facts.Now = r.state.Revision(), time.Now()
+		facts.Status, facts.Now = r.status(ctx), time.Now()
 		state, step = steering.Next(state, facts)
 		if step.IsEnd() || step.Action == steering.Check {
 			return r.end(ctx, state.Record, step, facts.Status)
@@ -100,10 +118,29 @@ func (r *run) steer(ctx context.Context) error {
 	}
 }
 
+// undoOnly is for a rollout that the leader can't continue now.
+func (r *run) undoOnly(ctx context.Context) error {
+	if err := r.read(ctx, (*rollouts.Live).IsUndoable); err != nil {
+		return err
+	}
+	status := r.status(ctx)
+	step, undoes := steering.WouldUndo(r.leader.Name, r.live.Record, status, time.Now())
+	if !undoes {
+		return errDisplaced
+	}
+	return r.end(ctx, r.live.Record, step, status)
+}
+
+func (r *run) status(ctx context.Context) *wire.RolloutStatus {
+	s := r.leader.Status(ctx, r.state, r.principal(), rollouts.Query{Prefix: r.prefix, Limit: listedConsumers, Stages: true})
+	s.StoreRevision = r.state.Revision()
+	return s
+}
+
 // claim writes the record unchanged. That stops an earlier leader, and makes the token of a paused pipeline stale.
 // The lease comes second, or a node that can't write would keep the alert from firing.
 func (r *run) claim(ctx context.Context) error {
-	if err := r.read(ctx); err != nil {
+	if err := r.read(ctx, (*rollouts.Live).IsOrphan); err != nil {
 		return err
 	}
 	if err := r.store(ctx, &r.live.Record); err != nil {
@@ -116,8 +153,8 @@ func (r *run) claim(ctx context.Context) error {
 	return nil
 }
 
-// read returns an error unless the rollout is still this run's.
-func (r *run) read(ctx context.Context) error {
+// read returns an error unless the rollout is still this run's, and the leader may act on it.
+func (r *run) read(ctx context.Context, mayAct func(*rollouts.Live, *fsm.State, string, time.Time) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, call.ReadTimeout)
 	defer cancel()
 	state, err := r.leader.Node.Read(ctx)
@@ -125,7 +162,7 @@ func (r *run) read(ctx context.Context) error {
 		return err
 	}
 	live := rollouts.Read(state, r.prefix)
-	if !r.leader.Node.IsLeader() || !live.IsOrphan(state, r.prefix, r.leader.Now()) || live.Value.Revision != r.recorded {
+	if !r.leader.Node.IsLeader() || !mayAct(live, state, r.prefix, r.leader.Now()) || live.Value.Revision != r.recorded {
 		return errDisplaced
 	}
 	r.state, r.live = state, live
@@ -143,9 +180,8 @@ func (r *run) end(ctx context.Context, record records.Record, step steering.Step
 		if step.Failure == steering.LockLost { // unlike a pipeline, the node can begin again
 			return errDisplaced
 		}
-		record.Undo(step.Failure.Reason())
 		record.SignByNode(node)
-		return r.conclude(r.undo(ctx, &record), codeUndone, "undid a rollout: "+record.Failure)
+		return r.conclude(r.undo(ctx, &record, step.Failure, status), codeUndone, "undid a rollout: "+step.Failure.Reason())
 	case steering.Hold:
 		stored := r.live.Record // that of the step may already have the next stage
 		stored.StopUntested(rollouts.UntestedCase(status))
@@ -158,7 +194,7 @@ func (r *run) end(ctx context.Context, record records.Record, step steering.Step
 
 // leave keeps all leaders from continuing the rollout.
 func (r *run) leave(ctx context.Context, why string) error {
-	if err := r.read(ctx); err != nil {
+	if err := r.read(ctx, (*rollouts.Live).IsUndoable); err != nil {
 		return err
 	}
 	stored := r.live.Record

@@ -13,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/internal/state/history"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
 	"github.com/fencekv/fencekv/internal/state/rollouts/records"
+	"github.com/fencekv/fencekv/internal/state/steering"
 	"github.com/fencekv/fencekv/internal/sys/randomid"
 )
 
@@ -22,19 +23,20 @@ func (r *run) actor() *store.Actor { return r.leader.Submitter.ActorFor(r.princi
 
 // store replaces the record that was last read.
 func (r *run) store(ctx context.Context, record *records.Record) error {
-	return r.commit(ctx, r.live.Rewrite(r.state, r.prefix, record, r.live.Revision), store.BriefLock{Holder: rollouts.NodeHolder})
+	return r.commit(ctx, r.live.Rewrite(r.state, r.prefix, record, r.state.Revision()), store.BriefLock{Holder: rollouts.NodeHolder})
 }
 
 // undo is store with the old values. It has the holder and the reason of an abort, or plans would take it for a hotfix.
-func (r *run) undo(ctx context.Context, record *records.Record) error {
+func (r *run) undo(ctx context.Context, record *records.Record, failure steering.Failure, status *wire.RolloutStatus) error {
 	changes, err := r.leader.PlanAbort(r.state, r.prefix, r.live)
 	if err != nil {
 		return err
 	}
+	record.Undo(describeFailure(failure, status, r.valuesAround(changes)))
 	r.actor().AuditRestored(changes)
-	txn := r.live.Rewrite(r.state, r.prefix, record, r.live.Revision)
+	txn := r.live.Rewrite(r.state, r.prefix, record, r.state.Revision())
 	rollouts.AddUndo(r.state, txn, changes)
-	return r.commit(ctx, txn, store.BriefLock{Holder: rollouts.AbortHolder, Reason: history.RollbackReason(record.Previous, record.Failure)})
+	return r.commit(ctx, txn, store.BriefLock{Holder: rollouts.AbortHolder, Reason: history.RollbackReason(record.Previous, failure.Reason())})
 }
 
 func (r *run) commit(ctx context.Context, txn *fsm.Txn, lock store.BriefLock) error {

@@ -250,6 +250,9 @@ func (r *Live) isSuperseded(s *fsm.State, prefix string) bool {
 	if r.Stages != nil {
 		return r.isOverwritten(s, prefix)
 	}
+	if r.Unattended != nil && r.IsIntact(s, prefix) { // the leader still owes it an end
+		return false
+	}
 	keys := 0
 	for e := range history.Entries(s, prefix, "") {
 		if e.Now.Deleted || e.Now.Leased {

@@ -69,8 +69,20 @@ func (r *Live) ownKeys(s *fsm.State, prefix string) iter.Seq[*fsm.Entry] {
 	}
 }
 
+// IsIntact reports whether all keys of the change are still as it has left them.
+func (r *Live) IsIntact(s *fsm.State, prefix string) bool {
+	var own int64
+	for range r.ownKeys(s, prefix) {
+		own++
+	}
+	return r.Changes > 0 && own >= r.Changes
+}
+
 // forgottenKeys returns the keys that the change has deleted, and that the store no longer knows.
 func (r *Live) forgottenKeys(s *fsm.State, prefix string) (keys []string) {
+	if r.Stages == nil {
+		return nil
+	}
 	for _, name := range r.Stages.Deleted {
 		if s.Entry(prefix+name) == nil {
 			keys = append(keys, prefix+name)
@@ -87,8 +99,8 @@ func (r *Live) isOverwritten(s *fsm.State, prefix string) bool {
 	return len(r.forgottenKeys(s, prefix)) == 0
 }
 
-// PlanUndo returns what takes back a rollout in stages of prefix, for the keys that begin with within. It leaves
-// all later changes alone. The error is a *history.GoneError.
+// PlanUndo returns what takes back a rollout of prefix that has stages or is intact, for the keys that begin with
+// within. It leaves all later changes alone. The error is a *history.GoneError.
 func (r *Live) PlanUndo(s *fsm.State, prefix, within string) (changes []history.KeyChange, err error) {
 	lost := slices.DeleteFunc(r.forgottenKeys(s, prefix), func(key string) bool { return !strings.HasPrefix(key, within) })
 	for e := range r.ownKeys(s, within) {

@@ -31,6 +31,9 @@ func (sc *scope) status(all []judged, v viewer, limit int) *wire.RolloutStatus {
 	causes := sc.findCauses(rows)
 	sc.addSuspect(status.Change, causes)
 
+	if waitsForPlace(sc.s, status.Rollout) {
+		status.Rollout.WaitsForPlace = true
+	}
 	v.hideInRollout(status.Rollout)
 	status.Causes = v.hideInCauses(causes)
 	status.Flapping = v.hideInFlapping(sc.findFlapping(rows))

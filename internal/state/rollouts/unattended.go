@@ -16,6 +16,12 @@ import (
 // maxRecordAge keeps a forgotten rollout from releasing its change when nobody expects it.
 const maxRecordAge = 24 * time.Hour
 
+// MaxContinued limits the rollouts that the leader continues at once. The others wait, unless it must undo them.
+const MaxContinued = 16
+
+// besideOtherKeys is the only obstacle that leaves the leader something to do.
+const besideOtherKeys = "other keys under the prefix have been written since its change. The leader opens no further stage, but undoes the change if it fails"
+
 // NodeHolder holds the lock of a prefix while a node writes the record. For an undo, that is AbortHolder.
 const NodeHolder = "unattended rollout"
 
@@ -50,14 +56,23 @@ func (r *Live) IsOrphan(s *fsm.State, prefix string, now time.Time) bool {
 	return r != nil && r.Phase == wire.PhaseStuck && r.Unattended != nil && r.findObstacle(s, prefix, now) == ""
 }
 
-// Orphans yields the rollouts for which IsOrphan is true, by prefix.
-func Orphans(s *fsm.State, now time.Time) iter.Seq2[string, *Live] {
+// IsUndoable reports whether the leader may undo the rollout now. That holds for each orphan. r may be nil.
+func (r *Live) IsUndoable(s *fsm.State, prefix string, now time.Time) bool {
+	if r == nil || r.Phase != wire.PhaseStuck || r.Unattended == nil {
+		return false
+	}
+	obstacle := r.findObstacle(s, prefix, now)
+	return obstacle == "" || obstacle == besideOtherKeys
+}
+
+// Undoable yields the rollouts for which IsUndoable is true, by prefix.
+func Undoable(s *fsm.State, now time.Time) iter.Seq2[string, *Live] {
 	return func(yield func(string, *Live) bool) {
 		for prefix := range recorded(s, "") {
 			if r := readStored(s, prefix); r == nil || r.Unattended == nil { // Read may walk over the tree
 				continue
 			}
-			if r := Read(s, prefix); r.IsOrphan(s, prefix, now) && !yield(prefix, r) {
+			if r := Read(s, prefix); r.IsUndoable(s, prefix, now) && !yield(prefix, r) {
 				return
 			}
 		}
@@ -74,7 +89,7 @@ func (r *Live) findObstacle(s *fsm.State, prefix string, now time.Time) string {
 		return "a person who has signed in has started it"
 	case now.Sub(time.UnixMilli(r.Value.WallMs)) >= maxRecordAge:
 		return "its record is more than a day old"
-	case s.CheckAccess(who, r.needs(prefix)...) != "":
+	case s.CheckAccess(who, r.needs(prefix)...) != "", s.CreatedAt(who.Principal) > r.Value.Revision:
 		return "the principal that has stored its record is disabled or revoked, or lacks a right"
 	}
 	unchanged := &fsm.Txn{Resource: prefix, Unchanged: unchangedSince(s, prefix, r.Revision)}
@@ -83,10 +98,32 @@ func (r *Live) findObstacle(s *fsm.State, prefix string, now time.Time) string {
 			return "the prefix has too many keys to rule out a later write"
 		}
 		if refusal.Code == fsm.RevisionMismatch {
-			return "the keys under the prefix have been written or restored since its change"
+			return r.judgeLaterWrite(s, prefix)
 		}
 	}
 	return ""
+}
+
+// judgeLaterWrite is findObstacle for a tree that has changed since the rollout began. Whoever has written there may
+// not want the change to spread, but only a write of its own keys can have mended it.
+func (r *Live) judgeLaterWrite(s *fsm.State, prefix string) string {
+	_, restore := s.Floor()
+	switch {
+	case restore != nil && restore.Revision > r.Revision, !r.IsIntact(s, prefix):
+		return "its keys have been written or restored since its change"
+	case r.holdsBack():
+		return besideOtherKeys
+	}
+	return ""
+}
+
+// waitsForPlace reports whether the leader would continue a rollout, if it had fewer others. w may be nil.
+func waitsForPlace(s *fsm.State, w *wire.Rollout) bool {
+	if w == nil || w.Phase != wire.PhaseStuck || !w.Unattended || w.ContinuedBy != "" {
+		return false
+	}
+	_, continued := CountStuck(s)
+	return continued >= MaxContinued
 }
 
 // isBroughtBack reports whether a rollback has written the record. Its author has then never chosen the contents.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 	"github.com/fencekv/fencekv/internal/state/steering"
@@ -103,34 +102,13 @@ func (n *narrator) printFailure(what string, err error) {
 	cli.Notef(n.app, "fencekv: %s: %s\n", what, strings.Join(lines, "\n"))
 }
 
-// refusalOf says which consumers don't work with the keys, and why, one on each line.
-func refusalOf(s *wire.RolloutStatus) error {
-	var lines []string
-	for _, c := range s.Consumers {
-		why := term.Mark(c.Reason != "", ": "+c.Reason)
-		switch {
-		case c.Unrelated && trees.CountBlamed(s.Counts) > 0:
-		case c.Crashes > 1:
-			lines = append(lines, fmt.Sprintf("%s has crashed %d times%s", c.Name, c.Crashes, why))
-		case c.Sick && (c.State == wire.ConsumerRefused || c.State == wire.ConsumerLost):
-			lines = append(lines, c.Name+" "+reasonOf(&c))
-		case c.State == wire.ConsumerRefused:
-			lines = append(lines, c.Name+" refused the values"+why)
-		case c.State == wire.ConsumerLost:
-			lines = append(lines, c.Name+" died with the new values"+why)
-		}
-	}
-	if more := trees.CountBlamed(s.Counts) - len(lines); more > 0 {
-		lines = append(lines, fmt.Sprintf("and %d more", more))
-	}
-	return errors.New(strings.Join(lines, "\n"))
-}
+func refusalOf(s *wire.RolloutStatus) error { return errors.New(steering.DescribeRefusals(s)) }
 
 // withSickness adds a line to err for each consumer that fails its health check.
 func withSickness(err error, s *wire.RolloutStatus) error {
 	for _, c := range s.Consumers {
 		if c.Sick {
-			err = fmt.Errorf("%w\n%s %s", err, c.Name, reasonOf(&c))
+			err = fmt.Errorf("%w\n%s %s", err, c.Name, steering.ReasonOf(&c))
 		}
 	}
 	return err

@@ -213,7 +213,7 @@ func (p *pipeline) finish(ctx context.Context, t turn) error {
 func (p *pipeline) undo(ctx context.Context, t turn) error {
 	p.narrator.announceFailure(t)
 	record := t.state.Record
-	record.Undo(fmt.Sprintf("%.*s", maxFailure, p.narrator.describeFailure(t).Error()))
+	record.Undo(fmt.Sprintf("%.*s", steering.MaxFailure, p.narrator.describeFailure(t).Error()))
 	p.narrator.noteConsumers(ctx)
 	if err := p.recorder.writeBack(ctx, &record, p.backup); err != nil {
 		p.narrator.explainFailedUndo(err)

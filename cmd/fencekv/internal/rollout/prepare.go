@@ -18,6 +18,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
 	"github.com/fencekv/fencekv/internal/state/rollouts/records"
+	"github.com/fencekv/fencekv/internal/state/steering"
 )
 
 // recordSize is more than the key and the value of a record need in a transaction.
@@ -232,7 +233,7 @@ func (p *preparation) checkSpace(ctx context.Context, plan *plans.Plan) error {
 	if p.dry { // this check needs a token, and the right to write the record
 		return nil
 	}
-	failed := p.record.Padded(maxFailure)
+	failed := p.record.Padded(steering.MaxFailure)
 	ops := append(plan.Ops(p.changes), recordOp(p.prefix, &failed, client.Condition{}))
 	refusals, err := p.client.CheckUndo(ctx, p.prefix, ops, client.Fence(p.record.Token), client.Reason(p.record.Reason))
 	if err == nil && len(refusals) > 0 && plans.LacksSpace(&refusals[0]) {

@@ -22,9 +22,6 @@ var (
 	errLockLost = errors.New("this pipeline has lost its lock")
 )
 
-// maxFailure limits the text of a failure in a record, in characters.
-const maxFailure = 1000
-
 // recorder writes the record of a rollout, and its undo. It makes all writes with one token, so the store refuses
 // them once somebody else has the lock.
 type recorder struct {

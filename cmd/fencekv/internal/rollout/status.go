@@ -14,6 +14,8 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/state/steering"
 )
 
 func Command(a *cli.App) *cobra.Command {
@@ -131,6 +133,8 @@ func explainNode(r *wire.Rollout) string {
 	switch {
 	case r.Obstacle != "":
 		return "No node continues it, because " + term.Printable(r.Obstacle) + "\n"
+	case r.WaitsForPlace:
+		return fmt.Sprintf("It waits, because the leader already continues %d other rollouts. If the change fails, it is undone at once\n", rollouts.MaxContinued)
 	case r.Unattended:
 		return "The leader should continue it. Act only if nothing changes within a minute\n"
 	}
@@ -189,6 +193,9 @@ func summarySheet(s *wire.RolloutStatus) term.Sheet {
 	if changeState(s) == wire.RolloutStuck {
 		state = wire.RolloutStuck
 	}
+	if trees.IsContinued(s.Rollout) {
+		state = trees.Continuing
+	}
 	rows := [][]string{{"state", state + ": " + describeConsumers(s)}, {"revision", term.Number(s.Revision)}}
 	if c := s.Change; c != nil && !c.Rollout {
 		rows = append(rows, []string{"last change", describeChange(c.Revision, authorOf(c), c.At, c.Reason)})
@@ -210,11 +217,8 @@ func summarySheet(s *wire.RolloutStatus) term.Sheet {
 	}
 	if r := s.Rollout; r != nil {
 		rows = append(rows,
-			[]string{"last rollout", fmt.Sprintf("%s, revision %d by %s, %s", r.Phase, r.Revision, pipelineName(r), r.At)},
+			[]string{"last rollout", fmt.Sprintf("%s, revision %d by %s, %s", trees.DescribePhase(r.Phase, r.ContinuedBy), r.Revision, pipelineName(r), r.At)},
 			[]string{"reason", r.Reason}, []string{"failure", r.Failure}, []string{"ended by", r.EndedBy})
-		if trees.IsContinued(r) {
-			rows = append(rows, []string{"continued by", "node " + r.ContinuedBy})
-		}
 		if trees.IsUnderWay(r) && r.Unattended {
 			rows = append(rows, []string{"unattended", "if the pipeline dies, the leader continues the rollout"})
 		}
@@ -255,18 +259,13 @@ func consumersSheet(s *wire.RolloutStatus) term.Sheet {
 			state += ", restarted"
 		}
 		isCurrent := c.State != wire.ConsumerWaiting || c.Sick // the refusal of one that waits is about older keys
-		reason := cmp.Or(term.Mark(isCurrent, reasonOf(&c)), describeCheckFailure(&c))
+		reason := cmp.Or(term.Mark(isCurrent, steering.ReasonOf(&c)), describeCheckFailure(&c))
 		sheet.Rows = append(sheet.Rows, []string{c.Name, state, describeRunning(&c, s.Revision), reason})
 	}
 	if more := trees.CountConsumers(s.Counts) + int(s.Counts.Lost+s.Counts.Gone+s.Counts.Dropped) - len(s.Consumers); more > 0 {
 		sheet.Rows = append(sheet.Rows, []string{fmt.Sprintf("and %d more", more)})
 	}
 	return sheet
-}
-
-// reasonOf returns the reason of a refusal. It names a sickness even if the caller may not read the details.
-func reasonOf(c *wire.Consumer) string {
-	return cmp.Or(c.Reason, term.Mark(c.Sick, "fails its health check"))
 }
 
 // describeCheckFailure says why a check has failed that has not made the consumer sick, or returns "".

@@ -16,9 +16,15 @@ func AwaitsNode(r *wire.Rollout) bool {
 	return r != nil && r.Phase == wire.PhaseStuck && r.Unattended && r.ContinuedBy == ""
 }
 
-// DescribePhase returns a text such as "baking", or "stuck, continued by node n1".
+// Continuing is shown in place of stuck while a node continues the rollout, because nobody has to act.
+const Continuing = "continuing"
+
+// DescribePhase returns a text such as "baking", or "continuing on node n1".
 func DescribePhase(phase, continuedBy string) string {
-	return phase + term.Mark(continuedBy != "", ", continued by node "+term.Printable(continuedBy))
+	if continuedBy == "" {
+		return phase
+	}
+	return Continuing + " on node " + term.Printable(continuedBy)
 }
 
 // DescribeNodeEnd says what the node has done that has ended a rollout.

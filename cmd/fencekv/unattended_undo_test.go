@@ -1,0 +1,95 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// If this fails, nobody can tell why the change of a killed job was undone, or everybody who reads the keys can.
+func TestLeaderRecordsWhoFailed(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.killAfter(2*time.Second, badMerge, "")
+		time.Sleep(time.Minute)
+		s.fencekv("rollout status app/"+s.asCI, "", 0, `failure +\S+ fails its health check: no database`)
+		secret := filepath.Join(s.t.TempDir(), "reader")
+		s.fencekv("access grant reader app/ read"+s.asAdmin, "", 0, "")
+		s.fencekv("access secret reader "+secret+s.asAdmin, "", 0, "")
+		s.fencekv("rollout status app/ --auth-token-file "+secret, "", 0, `rolled-back.*\nended by`)
+		s.fencekv("history app/password --auth-token-file "+secret, "", 0, `(?m): a consumer has failed with the change$`)
+	})
+}
+
+// If this fails, an edit of another key leaves a bad value on its canary, or is undone together with it.
+func TestLeaderUndoesBesideOtherWrite(t *testing.T) {
+	for name, flags := range map[string]string{"in stages": "", "all at once": "--stages="} {
+		t.Run(name, func(t *testing.T) {
+			inShop(t, func(s *shop) {
+				s.killAfter(2*time.Second, badMerge, flags)
+				time.Sleep(client.DefaultTTL)
+				s.fencekv("put app/size 7"+s.asAdmin, "", 0, "")
+				time.Sleep(time.Minute)
+				s.nodeHasEnded(wire.PhaseRolledBack)
+				s.allHave("password=old size=7")
+			})
+		})
+	}
+}
+
+// If this fails, the leader takes back a change that on-call has just made to work.
+func TestLeaderKeepsCorrectedChange(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.killAfter(2*time.Second, "{password: typo, size: 2}", "")
+		time.Sleep(client.DefaultTTL)
+		s.fencekv("put app/password old"+s.asAdmin, "", 0, "")
+		s.staysStuck("written")
+		s.have("size=2", "w1")
+	})
+}
+
+// fillPlaces leaves more long bakes to the leader than it has places for.
+func (s *shop) fillPlaces() {
+	store := s.store.Connect(client.Config{AuthToken: s.secret})
+	var jobs []*job
+	for n := range 17 {
+		prefix := fmt.Sprintf("a%02d/", n)
+		s.fencekv("put "+prefix+"size 1"+s.asAdmin, "", 0, "")
+		trees := store.Follow(s.t.Context(), prefix, client.Stages(), client.Report(func(*client.Tree) error { return nil }),
+			client.Health(func(context.Context) error { return nil }, time.Minute))
+		s.running.Go(func() { trees(func(*client.Tree, error) bool { return true }) })
+		time.Sleep(2 * time.Second)
+		jobs = append(jobs, s.launch("apply - "+prefix+" --yes --rollout --unattended --stages= --bake 1h"+s.asAdmin, "size: 2"))
+	}
+	time.Sleep(3 * time.Second)
+	for _, j := range jobs {
+		j.kill()
+	}
+	time.Sleep(30 * time.Second)
+}
+
+// If this fails, one team's long bakes keep another team's bad change on its canary, or a rollout waits in silence.
+func TestBlamedRolloutNeedsNoPlace(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.fillPlaces()
+		s.fencekv("rollout status a16/"+s.asAdmin, "", wire.ExitRollout, "already continues 16 other rollouts")
+		s.killAfter(2*time.Second, badMerge, "")
+		time.Sleep(client.DefaultTTL + 10*time.Second)
+		s.nodeHasEnded(wire.PhaseRolledBack)
+	})
+}
+
+// If this fails, a new principal lends its rights to the rollout of a forgotten one with the same name.
+func TestLeaderIgnoresNamesake(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.killAfter(10*time.Second, goodMerge, "")
+		s.fencekv("access revoke ci --forget --yes"+s.asAdmin, "", 0, "")
+		s.fencekv("access grant ci app/ read,write,lock,rollout"+s.asAdmin, "", 0, "")
+		s.staysStuck("revoked")
+		s.have("size=2", "w1")
+	})
+}

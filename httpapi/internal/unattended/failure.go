@@ -1,0 +1,44 @@
+package unattended
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/history"
+	"github.com/fencekv/fencekv/internal/state/steering"
+	"github.com/fencekv/fencekv/internal/text/redact"
+)
+
+// describeFailure returns the text for the record, which outlasts the reports. It hides values in what consumers
+// have said, since any of them may be a password.
+func describeFailure(failure steering.Failure, s *wire.RolloutStatus, values iter.Seq2[string, []byte]) string {
+	var text string
+	switch failure {
+	case steering.Refused, steering.Died:
+		for i, c := range s.Consumers {
+			s.Consumers[i].Reason = redact.Hide(c.Reason, values, redact.Possible)
+		}
+		text = steering.DescribeRefusals(s)
+	case steering.StageFailed, steering.Deserted:
+		text = s.Stages.Failure
+	}
+	return fmt.Sprintf("%.*s", steering.MaxFailure, cmp.Or(text, failure.Reason()))
+}
+
+// valuesAround yields the values of the tree, before and after an undo.
+func (r *run) valuesAround(undo []history.KeyChange) iter.Seq2[string, []byte] {
+	return func(yield func(string, []byte) bool) {
+		for e := range history.Entries(r.state, r.prefix, "") {
+			if !yield(e.Key, e.Now.Data) {
+				return
+			}
+		}
+		for _, c := range undo {
+			if c.New != nil && !yield(c.Key, c.New.Data) {
+				return
+			}
+		}
+	}
+}

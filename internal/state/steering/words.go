@@ -1,0 +1,47 @@
+package steering
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// MaxFailure limits the text of a failure in a record, in characters.
+const MaxFailure = 1000
+
+// DescribeRefusals says which consumers don't work with the keys, and why, one on each line.
+func DescribeRefusals(s *wire.RolloutStatus) string {
+	var lines []string
+	blamed := int(s.Counts.Refused + s.Counts.Lost - s.Counts.Unrelated)
+	for _, c := range s.Consumers {
+		var why string
+		if c.Reason != "" {
+			why = ": " + c.Reason
+		}
+		switch {
+		case c.Unrelated && blamed > 0:
+		case c.Crashes > 1:
+			lines = append(lines, fmt.Sprintf("%s has crashed %d times%s", c.Name, c.Crashes, why))
+		case c.Sick && fails(c):
+			lines = append(lines, c.Name+" "+ReasonOf(&c))
+		case c.State == wire.ConsumerRefused:
+			lines = append(lines, c.Name+" refused the values"+why)
+		case c.State == wire.ConsumerLost:
+			lines = append(lines, c.Name+" died with the new values"+why)
+		}
+	}
+	if more := blamed - len(lines); more > 0 {
+		lines = append(lines, fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// ReasonOf returns the reason of a refusal. It names a sickness even if the caller may not read the details.
+func ReasonOf(c *wire.Consumer) string {
+	if c.Sick {
+		return cmp.Or(c.Reason, "fails its health check")
+	}
+	return c.Reason
+}
