@@ -44,10 +44,11 @@ type fleetService struct {
 
 	checksDatabase bool // the check of FollowConfig needs one, and is retried
 
-	checked bool          // it has a health check
-	hangs   bool          // that gets no response if it fails
-	startup time.Duration // for which a program doesn't work after it has got its values
-	rotated time.Time     // since then its database accepts only the new password; may be zero
+	checked   bool          // it has a health check
+	hangs     bool          // that gets no response if it fails
+	flakiness int           // the percentage of checks that fail by accident
+	startup   time.Duration // for which a program doesn't work after it has got its values
+	rotated   time.Time     // since then its database accepts only the new password; may be zero
 
 	layers    []string
 	instances []*instance
@@ -97,6 +98,7 @@ type life struct {
 	ending         string // empty while it runs
 	signals        chan proc.Signal
 	cancel         context.CancelFunc
+	pause          *pause
 	stopping       func() // tells FollowConfig of a shutdown; nil for other kinds
 }
 
@@ -108,6 +110,8 @@ type program struct {
 	code        int
 	over        chan struct{}
 	draining    period
+
+	failedChecks []time.Time // that have failed although it worked
 }
 
 func (l *life) run(ctx context.Context, name string) {
@@ -303,6 +307,8 @@ func (i *instance) start() {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &life{instance: i, machine: i.w.machineOf(i.name), started: time.Now(), signals: make(chan proc.Signal, 1), cancel: cancel}
+	l.pause = &pause{Delays: l.delays}
+	l.delays = l.pause
 	i.lives = append(i.lives, l)
 	name := i.name
 	if i.service.renamed {

@@ -251,6 +251,30 @@ var fixedMerges = map[string]func(*world){
 		w.pass(noticedWithin)
 		w.checkHealingMerge(w.finishMerge(w.merge(&fleetChange{name: "revert"})))
 	},
+	"a change that makes a difference only to a broken machine": func(w *world) {
+		web := w.deployChecked(2)
+		w.begins(&w.outage, "the database fails")
+		w.finishMerge(w.merge(&fleetChange{name: "limit"}))
+		w.breakMachines(web.instances[:1])
+		w.ends(&w.outage, "the database is back")
+		w.pass(noticedWithin)
+		w.revertLimit() // the file gives the first value a type, so the revert is more than the abort
+		w.checkHealingMerge(w.finishMerge(w.merge(&fleetChange{name: "revert"})))
+	},
+	"an outage ends during the bake": func(w *world) {
+		web := w.deployChecked(3)
+		w.begins(&w.outage, "the database fails")
+		good := w.merge(&fleetChange{name: "color"})
+		w.pass(noticedWithin)
+		w.ends(&w.outage, "the database is back")
+		for _, i := range web.instances[1:] {
+			w.strike(&i.unwell, "the reconnect of "+i.name, checkInterval)
+		}
+		w.checkHealingMerge(w.finishMerge(good))
+		if strings.Contains(good.output, "rollout accept") {
+			w.t.Errorf("the pipeline takes the change for a correction:\n%s", good.output)
+		}
+	},
 	"the oldest instances are sick": func(w *world) {
 		web := w.deployChecked(5)
 		w.breakMachines(web.instances[:4])

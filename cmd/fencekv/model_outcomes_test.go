@@ -33,11 +33,12 @@ const (
 	inheritedFailure   exception = "Inherited failure"
 	brokenCanary       exception = "Broken canary"
 	unreportedSickness exception = "Unreported sickness"
+	noRecovery         exception = "No recovery"
 	crashLoop          exception = "Crash loop"
 	falseCure          exception = "False cure"
 )
 
-var allExceptions = []exception{unprovenCure, sharedCure, brokenCanary, unreportedSickness, crashLoop, inheritedFailure, falseCure}
+var allExceptions = []exception{unprovenCure, sharedCure, brokenCanary, unreportedSickness, noRecovery, crashLoop, inheritedFailure, falseCure}
 
 const (
 	noticedWithin = 20 * time.Second                           // three checks have failed by then
@@ -121,6 +122,8 @@ func (w *world) checkHealingMerge(c *fleetChange) {
 		case c.code == 0 && behind == nil:
 		case w.hadCrashLoop(c.started):
 			w.excuse(nextMergeHeals, crashLoop)
+		case c.code != 0 && c.awaitsUnrecovered():
+			w.excuse(nextMergeHeals, noRecovery)
 		case c.code != 0 && slices.ContainsFunc(w.services, (*fleetService).hasOnlyBrokenCanaries):
 			w.excuse(nextMergeHeals, brokenCanary)
 		case c.code != 0 && c.hasInheritedBrokenMachine():
@@ -151,7 +154,7 @@ func (w *world) checkSuccess(c *fleetChange, now time.Time) {
 	for _, part := range c.parts() {
 		isBroken := func(p *program, t time.Time) bool { return p.values.has(part) && part.sickensAt(p, t) }
 		for _, i := range w.instances(c.layer) {
-			if i.current != nil && i.wasHealthyBefore(part) && !i.wasRefusingBefore(part) && i.wasAlways(now.Add(-noticedWithin), now, isBroken) {
+			if i.current != nil && i.wasAlways(now.Add(-noticedWithin), now, isBroken) && i.wasHealthyUntil(part) {
 				w.breaks(successIsReal, "%s has broken %s for %s:\n%s", part.value, i.name, noticedWithin, c.output)
 			}
 		}
@@ -325,20 +328,14 @@ func (c *fleetChange) hasInheritedBrokenMachine() bool {
 }
 
 // hadUnreportedSickness reports whether a machine broke just as it got other values, and was still within the time
-// for their first check at some moment. That time begins again with each further write.
+// for their first check at some moment.
 func (w *world) hadUnreportedSickness(at time.Time) bool {
 	return slices.ContainsFunc(w.instances(""), func(i *instance) bool {
-		for t := at; i.unwell.contains(t); {
-			p := i.programAt(t)
-			if p == nil || t.Sub(p.from) > healthyWithin+checkInterval || !i.unwell.contains(p.from.Add(checkInterval)) {
-				return false
-			}
-			if !i.unwell.contains(p.from.Add(-noticedWithin)) {
-				return true
-			}
-			t = p.from.Add(-time.Nanosecond)
+		p := i.programAt(at)
+		if p == nil || at.Sub(p.from) > healthyWithin+checkInterval {
+			return false
 		}
-		return false
+		return i.unwell.contains(at) && i.unwell.contains(p.from.Add(checkInterval)) && !i.unwell.contains(p.from.Add(-noticedWithin))
 	})
 }
 
@@ -392,15 +389,6 @@ func (i *instance) gotAt(c *fleetChange) (at time.Time) {
 func (i *instance) wasHealthyBefore(c *fleetChange) bool {
 	got := i.gotAt(c)
 	return !got.IsZero() && i.wasAlways(got.Add(-provenAfter), got.Add(-time.Nanosecond), (*program).worksAt)
-}
-
-// wasRefusingBefore reports whether the instance got a change while it worked only because it had refused the values
-// of the store, and kept older ones. That is no health.
-func (i *instance) wasRefusingBefore(c *fleetChange) bool {
-	got := i.gotAt(c)
-	return i.w.retriesAtOnce() && slices.ContainsFunc(i.failures, func(f fleetFailure) bool {
-		return f.cause != nil && f.at.Before(got) && f.cause.failsAfter == atStart && i.w.valueAt(f.cause.layer+f.cause.name, c.revision-1) == f.cause.value
-	})
 }
 
 // programAt returns the program that the instance had started last at some time, or nil.

@@ -305,24 +305,11 @@ func (s *fleetService) loopLength() int {
 	return 2
 }
 
-// hasFailedSinceWrite is false if the store may only know of failures from before an undo, and a second write.
-func (i *instance) hasFailedSinceWrite(c *fleetChange) bool {
-	var written time.Time
-	for _, s := range i.w.writes {
-		if s.value == c.value {
-			written = s.at
-		}
-	}
-	return !i.w.retriesAtOnce() || c.merged == nil || slices.ContainsFunc(i.failures, func(f fleetFailure) bool {
-		return f.cause == c && !f.at.Before(written) && i.w.isKnown(f.at, f.silent)
-	})
-}
-
 func (w *world) checkCrashLoops(v view) {
 	for _, i := range w.instances(v.Prefix) {
 		for _, value := range w.settingsAt(i.service, v.Prefix, v.StoreRevision) {
 			c := w.changeOf(value)
-			if c.isBad() && w.isLive(c) && !i.retired && i.crashesOf(c) >= i.service.loopLength() && i.hasFailedSinceWrite(c) && v.State == wire.RolloutHealthy {
+			if c.isBad() && w.isLive(c) && !i.retired && i.crashesOf(c) >= i.service.loopLength() && v.State == wire.RolloutHealthy {
 				w.breaks(crashesShow, "%s has failed %d times with %s, but %s", i.name, i.crashesOf(c), value, v)
 			}
 		}
@@ -516,7 +503,7 @@ func (w *world) checkUndo(c *fleetChange) {
 	if c.corrects {
 		promise = correctionArrives
 	}
-	if !c.isBad() && !c.aborted && !w.isDisturbed(c) {
+	if !c.isBad() && !c.aborted && !w.isDisturbed(c) && !w.hasFailedChecksAlone(c) {
 		w.breaks(promise, "%s is undone, although nothing has begun to fail since", c.value)
 	}
 }

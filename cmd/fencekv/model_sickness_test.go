@@ -61,7 +61,11 @@ func (l *life) checkHealth(ctx context.Context) error {
 	var passes bool
 	l.w.locked(func() {
 		l.checks++
-		passes = l.current != nil && l.current.worksAt(time.Now()) && !l.blip
+		passes = l.current != nil && l.current.worksAt(time.Now())
+		if passes && l.failsByChance() {
+			passes = false
+			l.current.failedChecks = append(l.current.failedChecks, time.Now())
+		}
 		l.blip = false
 	})
 	if passes {
@@ -147,7 +151,7 @@ func (p *program) worksAt(t time.Time) bool {
 
 // sickensAt reports whether a change, which may be nil, keeps a program that has it from working at some time.
 func (c *fleetChange) sickensAt(p *program, t time.Time) bool {
-	if !c.harmsInstance(p.life.instance) || !c.sickens {
+	if !c.harmsInstance(p.life.instance) || !c.sickens || c.flaps {
 		return false
 	}
 	since := p.from.Add(p.life.service.startup)
@@ -208,7 +212,7 @@ func (w *world) checkHealthReport(v view, c wire.Consumer, l *life) {
 	case !c.HasCheck:
 	case c.State == wire.ConsumerHealthy && !wasLately(true, l.service.noticeTime()):
 		w.breaks(statusIsTrue, "%s does not work, but %s", l.name, v)
-	case c.Sick && l.ending == "" && !wasLately(false, healingTime+delivery):
+	case c.Sick && l.ending == "" && !wasLately(false, healingTime+delivery) && !slices.ContainsFunc(l.programs, (*program).hasJustFailedCheck):
 		w.breaks(statusIsTrue, "%s works, but %s", l.name, v)
 	}
 }

@@ -29,6 +29,8 @@ type fleetChange struct {
 	sickens     bool          // the bad value ends no process, and only a health check notices it
 	standby     bool          // programs with this value don't need the database of an outage
 	overloads   bool          // the sickening value has its effect only once all instances of its victim have it
+	flaps       bool          // the sickening value only fails every second check
+	bake        time.Duration // zero for one that is just long enough
 	spares      *instance     // that the bad value doesn't harm; may be nil
 	rotates     bool          // the value is the database's new password
 	merged      settings      // all files of the repository; nil unless CI applies them
@@ -122,6 +124,7 @@ func (c *fleetChange) commandLine() string {
 	if slices.ContainsFunc(c.w.services, func(s *fleetService) bool { return s.checked }) {
 		bake, timeout = healthBake, healthTimeout
 	}
+	bake = cmp.Or(c.bake, bake)
 	if c.merged != nil {
 		flag := "--take-over"
 		if c.w.repository.unattended {
@@ -253,6 +256,9 @@ func (w *world) makeUp(c *fleetChange) {
 		c.value = fmt.Sprint(map[time.Duration]string{never: "good", atStart: "refused", late: "crashing"}[c.failsAfter], len(w.changes))
 		if c.sickens {
 			c.value = fmt.Sprint("sickening", len(w.changes), "-after-", c.failsAfter)
+		}
+		if c.flaps {
+			c.value = fmt.Sprint("flapping", len(w.changes))
 		}
 		if c.rotates {
 			c.value = fmt.Sprint("password", len(w.changes))

@@ -37,6 +37,12 @@ func TestModelOfFleet(t *testing.T) {
 		if seed%4 == 2 && seed > 12 { // these are long, so the default run has only one
 			t.Run(fmt.Sprint("unattended-", seed), func(t *testing.T) { inWorld(t, seed, unattendedNodes(seed), (*world).drawUnattended) })
 		}
+		if seed%16 == 6 {
+			t.Run(fmt.Sprint("flapping-", seed), func(t *testing.T) { inWorld(t, seed, 1, (*world).drawFlappingValue) })
+		}
+		if seed%8 == 0 && seed > 8 {
+			t.Run(fmt.Sprint("flaky-", seed), func(t *testing.T) { inWorld(t, seed, 1, (*world).drawFlakyChecks) })
+		}
 		if seed%4 == 1 {
 			t.Run(fmt.Sprint("health-", seed), func(t *testing.T) {
 				inWorld(t, seed, 1, func(w *world) {

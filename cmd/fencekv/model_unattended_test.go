@@ -273,6 +273,14 @@ var fixedUnattended = map[string]func(*world){
 		w.pass(2 * checkInterval)
 		w.writeBeside(sharedLayer)
 	},
+	"a value that fails every second check": func(w *world) {
+		w.deployChecked(3)
+		bad := w.merge(makeFlap(&fleetChange{name: "limit"}))
+		w.pass(checkInterval)
+		w.killPipeline(bad)
+		w.settle()
+		w.check(func() { w.checkFlappingChange(bad) })
+	},
 	"a quick retry in the last stage": func(w *world) {
 		web := w.deployChecked(2)
 		bad := w.merge(&fleetChange{name: "limit", sickens: true, overloads: true, failsAfter: checkInterval, victim: web})
@@ -420,6 +428,3 @@ func (w *world) checkLastStage(c *fleetChange, opened time.Time) {
 		w.excuse(onlyCureHurries, falseCure)
 	}
 }
-
-// retriesAtOnce reports whether a job may write a value again before the instances have recovered from its undo.
-func (w *world) retriesAtOnce() bool { return w.repository != nil && w.repository.unattended }

@@ -35,6 +35,8 @@ import (
 //	model_health_test.go      drawn stories of services with a health check
 //	model_merges_test.go      drawn merges that a pipeline applies amid trouble
 //	model_unattended_test.go  drawn merges whose jobs and leaders are killed or paused, and the checks for them
+//	model_reruns_test.go      values that are written again after their undo, and the checks for them
+//	model_flapping_test.go    drawn values and accidents that fail only some health checks
 //	model_outcomes_test.go    the checks that know only what happens to the services
 
 const sharedLayer = "cfg/defaults/"

@@ -54,16 +54,34 @@ func TestApplyWarnsOfSickService(t *testing.T) {
 	})
 }
 
-// If this fails, a value that fails every second check rolls out without a word.
-func TestApplyWarnsOfFlapping(t *testing.T) {
-	inShop(t, func(s *shop) {
+// If this fails, a value that fails every second check reaches all, or a check that does so everywhere undoes a change.
+func TestApplyUndoesFlapping(t *testing.T) {
+	const warning = "has failed three health checks with the change: no database"
+	flap := func(s *shop, names ...string) *job {
 		j := s.merge("{password: old, size: 2}", "")
 		for i := range 10 {
+			for _, name := range names {
+				s.setBroken(name, i%2 == 1)
+			}
 			time.Sleep(5 * time.Second)
-			s.setBroken("w1", i%2 == 0)
 		}
-		j.ends(0, "(?s)has failed three health checks with the change: no database.*rolled out")
-		j.says(1, "three health checks")
+		for _, name := range names {
+			s.setBroken(name, false)
+		}
+		return j
+	}
+	t.Run("only the canary", func(t *testing.T) {
+		inShop(t, func(s *shop) {
+			flap(s, "w1").ends(wire.ExitRollout, "(?s)"+warning+".*no consumer without it has: no database.*rolled back")
+			s.allHave("size=1")
+		})
+	})
+	t.Run("another one too", func(t *testing.T) {
+		inShop(t, func(s *shop) {
+			j := flap(s, "w1", "w3")
+			j.ends(0, "(?s)"+warning+".*rolled out")
+			j.says(1, "three health checks")
+		})
 	})
 }
 

@@ -4069,10 +4069,27 @@ components:
           format: int64
           description: >-
             The failing consumers that are held back from a correction. In their service, a canary is
-            healthy with the change, and no consumer is healthy without it.
+            healthy with the change, and no consumer is healthy without it. Unless the change replaces
+            a suspect of their failure, the canary has been healthy for 20 seconds.
         untried: {$ref: '#/components/schemas/UntriedKeys'}
         trials: {$ref: '#/components/schemas/Trials'}
         audience: {$ref: '#/components/schemas/Audience'}
+        recoveries:
+          type: array
+          items: {$ref: '#/components/schemas/Recovery'}
+          description: The newest first. There are at most 10, and none during a rollout.
+
+    Recovery:
+      type: object
+      description: >-
+        The consumers that were healthy until they got the change of a rollout, and have not
+        recovered since its undo. They could not test the same values again.
+      required: [revision, keys, consumers, names]
+      properties:
+        revision: {type: integer, format: int64, description: Of the change.}
+        keys: {type: array, items: {type: string}, description: "That the change has written or deleted, sorted."}
+        consumers: {type: integer, format: int64}
+        names: {type: array, items: {type: string}, description: Of the first 10.}
 
     Audience:
       type: object
@@ -4237,6 +4254,11 @@ components:
               items: {$ref: '#/components/schemas/SickService'}
               description: Those that follow the prefix, by name. At most 10.
             flapping: {$ref: '#/components/schemas/Flapping'}
+            flapsAlone:
+              type: boolean
+              description: >-
+                The change is to blame for `flapping`. Held-back consumers of the same service pass
+                their health checks, and none has been flapping or sick during the rollout.
             heldBack: {$ref: '#/components/schemas/HeldBack'}
             canaries:
               type: array
@@ -4349,7 +4371,7 @@ components:
         checkFailure:
           type: string
           description: >-
-            Why a health check has failed that has not made it sick. It changes no verdict. While it
+            Why a health check has failed that has not made it sick. It changes no state. While it
             is `trying`, that is the first failure with these keys. While it is `healthy`, that is
             the third since its first pass.
 

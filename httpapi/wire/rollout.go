@@ -78,7 +78,7 @@ type ConsumerReport struct {
 	// "fails its health check: DETAIL".
 	Sick bool `json:"sick,omitempty"`
 
-	// CheckFailure is the DETAIL of a failed health check that has not made it sick. It changes no verdict. While it is
+	// CheckFailure is the DETAIL of a failed health check that has not made it sick. It changes no state. While it is
 	// trying, that is the first failure with these keys. While it is healthy, that is the third since its first pass.
 	CheckFailure string `json:"checkFailure,omitempty"`
 }
@@ -255,6 +255,10 @@ type RolloutStatus struct {
 	Flapping     *Flapping     `json:"flapping,omitempty"`     // nil if no consumer flaps
 	HeldBack     *HeldBack     `json:"heldBack,omitempty"`     // nil unless a consumer that is held back works
 	Canaries     []Canary      `json:"canaries,omitempty"`     // for which consumers wait, the failing ones first; at most 10
+
+	// FlapsAlone says that the change is to blame for Flapping. Held-back consumers of the same service pass their
+	// health checks, and none has been flapping or sick during the rollout.
+	FlapsAlone bool `json:"flapsAlone,omitempty"`
 
 	HeldBy string         `json:"heldBy,omitempty"` // prefix of a rollout here, above or below, that has stages left to open
 	Stages *StageProgress `json:"stages,omitempty"` // only with ?stages=true

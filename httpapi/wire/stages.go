@@ -59,7 +59,8 @@ type StageProgress struct {
 	Untested    bool   `json:"untested,omitempty"`    // those of a service that could try the change fail for other reasons
 
 	// AwaitCorrection counts the failing consumers that are held back from a correction. In their service, a canary is
-	// healthy with the change, and no consumer is healthy without it.
+	// healthy with the change, and no consumer is healthy without it. Unless the change replaces a suspect of their
+	// failure, the canary has been healthy for 20 seconds, because the end of an outage looks the same at first.
 	AwaitCorrection int64 `json:"awaitCorrection,omitempty"`
 
 	// HoldsOnlySick says that the stages protect nobody. All canaries are healthy, and the change has cured each service
@@ -70,6 +71,17 @@ type StageProgress struct {
 	Trials  *Trials      `json:"trials,omitempty"`  // nil below cluster level 6
 
 	Audience *Audience `json:"audience,omitempty"` // nil without an unfinished rollout
+
+	Recoveries []Recovery `json:"recoveries,omitempty"` // the newest first; at most 10, and none during a rollout
+}
+
+// Recovery names the consumers that were healthy until they got the change of a rollout, and have not recovered since
+// its undo. They could not test the same values again.
+type Recovery struct {
+	Revision  uint64   `json:"revision"` // of the change
+	Keys      []string `json:"keys"`     // that it has written or deleted, sorted
+	Consumers int64    `json:"consumers"`
+	Names     []string `json:"names"` // of the first 10
 }
 
 // Audience describes the consumers to which the change of an unfinished rollout makes a difference, as far as that

@@ -31,47 +31,46 @@ func findSickServices(all []judged) (found []wire.SickService) {
 	return firstOf(found, maxNamed)
 }
 
-// findFlapping returns the rows for wire.Flapping.
-func (sc *scope) findFlapping(rows []*row) (flapping []*row) {
-	if sc.rollout == nil {
-		return nil
-	}
-	for _, r := range rows {
-		if r.isFlapping() && sc.concerns(r.prefixes) && r.process.hasTried(sc.writeOf(sc.unfinished())) {
-			flapping = append(flapping, r)
-		}
-	}
-	return flapping
-}
-
-func (r *row) isFlapping() bool {
-	return r.state == wire.ConsumerHealthy && r.process.CheckFailure != ""
-}
-
 // countAwaiting returns wire.StageProgress.AwaitCorrection.
 func (sc *scope) countAwaiting(consumers []judged, cohorts []*cohort) (n int64) {
-	failing, sick, works := map[*service]int64{}, map[*service]bool{}, map[*service]bool{}
+	failing, works := map[*service][]judged{}, map[*service]bool{}
 	for _, j := range consumers {
 		p := j.newest()
 		switch {
 		case j.state == "" || sc.rollout.hasAdmitted(p):
 		case j.fails(), j.unrelated && p.State != wire.ConsumerHealthy:
-			failing[j.service]++
-			sick[j.service] = sick[j.service] || p.Sick
+			failing[j.service] = append(failing[j.service], j)
 		case !j.down && p.State == wire.ConsumerHealthy && !p.OnlyForks:
 			works[j.service] = true
 		}
 	}
 	for _, c := range cohorts {
-		isCorrected := c.healthy > 0
-		if sick[c.service] { // a few broken machines are no outage, and only a check shows that one is over
-			isCorrected = c.working && !sc.collectCure(c.service, sc.rollout.Revision).oldWork
-		}
-		if isCorrected && !works[c.service] {
-			n += failing[c.service]
+		if !works[c.service] && sc.isCorrected(c, failing[c.service]) {
+			n += int64(len(failing[c.service]))
 		}
 	}
 	return n
+}
+
+// isCorrected reports whether the canaries of a service show that its failing instances need the change.
+func (sc *scope) isCorrected(c *cohort, failing []judged) bool {
+	if slices.ContainsFunc(failing, func(j judged) bool { return j.newest().isUncured() }) {
+		// A few broken machines are no outage, and only a check shows that one is over.
+		if !c.working || sc.collectCure(c.service, sc.rollout.Revision).oldWork {
+			return false
+		}
+	}
+	if c.healthy == 0 {
+		return false
+	}
+	isMended := func(j judged) bool {
+		some, _ := sc.past.areRewritten(sc.examine(j.lastFailure()).suspects, version{revision: sc.rollout.Revision})
+		return some
+	}
+	// Unless the change replaces a suspect, an outage may have ended. The others then recover soon after the canary.
+	sinceMs := sc.nowMs - healingTime.Milliseconds()
+	isSteady := func(p *process) bool { return p.State == wire.ConsumerHealthy && p.advancedAtMs() <= sinceMs }
+	return slices.ContainsFunc(failing, isMended) || slices.ContainsFunc(c.admitted, isSteady)
 }
 
 // lateSickness is how long after its first pass with some keys a sickness still casts doubt on them.

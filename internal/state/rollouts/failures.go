@@ -46,7 +46,7 @@ func (f *Fleet) noteFailure(i *instance, p *process) {
 	if !p.end.isCrash() && !refused {
 		return
 	}
-	began, latest := firstFailed(p), p.version()
+	began, latest := f.firstFailed(p), p.version()
 	if !p.end.isCrash() && p.State != wire.ConsumerRefused || latest.revision < began.revision {
 		latest = began // it is trying newer keys, or is back at older ones
 	}
@@ -71,13 +71,13 @@ func (f *Fleet) noteFailure(i *instance, p *process) {
 
 // firstFailed returns the first keys with which a process has failed since it was healthy. Not all clients say
 // that, but their earlier reports do. A sickness doesn't excuse a later refusal of keys, or a health check would
-// weaken the protection.
-func firstFailed(p *process) version {
+// weaken the protection. Nor does a value that was undone excuse the same failure after it is written again.
+func (f *Fleet) firstFailed(p *process) version {
 	first := p.version()
 	if p.hasDiedTrying() { // that is worse than an earlier refusal, which therefore doesn't excuse it
 		return first
 	}
-	rejects := p.rejectsKeys()
+	rejects, hasRefused := p.rejectsKeys(), false
 	for r := range p.reports(anyValue) {
 		if r.State == wire.ConsumerHealthy && r.Failed == 0 {
 			break
@@ -85,9 +85,14 @@ func firstFailed(p *process) version {
 		if r.Sick && rejects {
 			return first
 		}
-		if r.State == wire.ConsumerRefused {
-			first = newVersion(r.Revision, r.Held)
+		if r.State != wire.ConsumerRefused {
+			continue
 		}
+		keys := newVersion(r.Revision, r.Held)
+		if hasRefused && f.past.isWrittenAgain(p.layers, keys, first) {
+			return first
+		}
+		first, hasRefused = keys, true
 	}
 	if p.Failed != 0 && p.Running <= p.Failed {
 		first.revision = p.Failed
@@ -97,7 +102,7 @@ func firstFailed(p *process) version {
 
 // continues reports whether a process that fails with some keys has the failure of the one before it.
 func (f *Fleet) continues(x *failure, p *process, keys version) bool {
-	if !f.follows(x, p) {
+	if !f.follows(x, p) || f.past.isWrittenAgain(p.layers, x.latest, keys) {
 		return false
 	}
 	isSame := f.past.isSame(p.layers, x.latest, keys)

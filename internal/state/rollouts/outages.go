@@ -57,7 +57,7 @@ func findOutage(cohorts []*cohort) (worst outageCase) {
 }
 
 // isAllSick reports whether a service has nobody left but canaries that were sick before, and still are.
-func (c *cohort) isAllSick() bool { return c.sick && len(c.admitted)+len(c.queue) == 0 }
+func (c *cohort) isAllSick() bool { return c.sick && !c.working && len(c.admitted)+len(c.queue) == 0 }
 
 // needsSickCanary reports whether a service may have an outage that none of its canaries can notice. The next
 // consumer must then join them, because it can show whether the change ends the outage.

@@ -24,7 +24,7 @@ type cohort struct {
 	failing  bool       // one has tried the change, and fails for another reason
 	sick     bool       // one that runs has tried the change, and still fails its health check
 	healthy  int        // how many of the admitted ones are healthy with the change
-	working  bool       // one passes its health check with the change
+	working  bool       // one passes its health check with the change, even if that makes no difference to it
 
 	brokenMachines bool // see scope.hasBrokenMachines
 }
@@ -66,6 +66,7 @@ func (sc *scope) findProgress(all []judged) *wire.StageProgress {
 		p.Trials.Survivors = []wire.Survivors{}
 	}
 	if !sc.rollout.holdsBack() {
+		p.Recoveries = sc.findRecoveries(all)
 		sc.addSurvivors(p, all)
 		sc.addUntried(p, all)
 		sc.addAudience(p, all)
@@ -165,6 +166,7 @@ func (sc *scope) countStage(p *wire.StageProgress, consumers []judged, places []
 				c.sick = c.sick || hasChange && process.Sick && process.hasTried(change)
 				p.Unaffected++
 			case isNewest && j.state == wire.ConsumerHealthy && !process.hasTried(change):
+				c.working = c.working || process.showsServiceWorks()
 				p.Unaffected++
 			case isNewest && j.state == wire.ConsumerHealthy:
 				p.Healthy++
@@ -231,7 +233,7 @@ func (r *Live) fill(p *wire.StageProgress, cohorts []*cohort) {
 		p.Failure = "all consumers of a service that had the change have stopped"
 		return
 	case p.Untested, slices.ContainsFunc(cohorts, (*cohort).isAllSick),
-		p.Consumers == 0 && slices.ContainsFunc(cohorts, func(c *cohort) bool { return c.failing }):
+		p.Consumers == 0 && slices.ContainsFunc(cohorts, func(c *cohort) bool { return c.failing && !c.working }):
 		p.Untested = true
 		return
 	}

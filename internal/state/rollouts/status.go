@@ -36,7 +36,8 @@ func (sc *scope) status(all []judged, v viewer, limit int) *wire.RolloutStatus {
 	}
 	v.hideInRollout(status.Rollout)
 	status.Causes = v.hideInCauses(causes)
-	status.Flapping = v.hideInFlapping(sc.findFlapping(rows))
+	flapping, isAlone := sc.findFlapping(rows)
+	status.Flapping, status.FlapsAlone = v.hideInFlapping(flapping), isAlone
 	rows = worstOf(rows, limit)
 	status.Consumers = make([]wire.Consumer, len(rows))
 	for i, r := range rows {

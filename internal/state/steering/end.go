@@ -59,6 +59,9 @@ func (d *decision) worksWithoutChange(c wire.Consumer) bool {
 
 // hasBrokenService reports whether the change is to blame for a failure in a service that is known to work without it.
 func (d *decision) hasBrokenService(failure Failure) bool {
+	if failure == Flapped { // only a consumer that passes without the change can show that
+		return d.mayAbort()
+	}
 	if failure != Refused && failure != Died {
 		return false
 	}

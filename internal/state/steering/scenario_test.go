@@ -194,6 +194,8 @@ func (r *run) status(words []string) *wire.RolloutStatus {
 			c.Held, c.Running, c.Sick = []uint64{revision}, 1, name == "held-sick"
 			c.Revision, c.HasCheck = 1, name != "held"
 			s.Consumers = append(s.Consumers, c)
+		case "flaps":
+			s.FlapsAlone = true
 		case "blocked":
 			s.Blocked = true
 		case "untested":
@@ -241,7 +243,7 @@ var (
 	failureNames = map[Failure]string{
 		Interrupted: "interrupted", Ended: "ended", LockLost: "lock lost", Refused: "refused", Died: "died",
 		StageFailed: "stage failed", Deserted: "deserted", Untested: "untested", Stalled: "stalled", Blocked: "blocked",
-		Relapsed: "relapsed", ShortLived: "short-lived",
+		Relapsed: "relapsed", Flapped: "flapped", ShortLived: "short-lived",
 	}
 	noteNames = map[NoteKind]string{
 		StageBegun: "stage begun", NoCanary: "no canary", NobodyHeldBack: "nobody held back", Healthy: "healthy",

@@ -15,6 +15,8 @@ type bake struct {
 	nextCheck time.Time
 	canaries  int  // as in State, when it began
 	isClosing bool // the next status is read after its end, and after its last check
+
+	flapsSince time.Time // since when each status has had FlapsAlone; may be zero
 }
 
 // passedStage is what needsBake compares the last stage with.
@@ -101,18 +103,43 @@ func (d *decision) beginBake() {
 }
 
 func (d *decision) continueBake() Step {
+	d.noteFlapping()
 	isOutlasted := d.clock.isOutlasted()
 	switch {
 	case d.canaries != d.bake.canaries: // a canary that comes late gets the whole bake
 		return d.startBake()
 	case isOutlasted && d.bake.isClosing:
-		return d.passStage()
+		return d.endBake()
 	case !isOutlasted && d.clock.hasExpired():
 		return d.timeOut()
 	case d.clock != nil:
 		d.bake.end = d.clock.bakeEnd()
 	}
 	return d.pollBake()
+}
+
+// flappingGrace is how much later than a canary the other instances may report their third failed check, if all fail
+// every second one.
+const flappingGrace = 15 * time.Second
+
+func (d *decision) noteFlapping() {
+	switch {
+	case !d.Status.FlapsAlone:
+		d.bake.flapsSince = time.Time{}
+	case d.bake.flapsSince.IsZero():
+		d.bake.flapsSince = d.Now
+	}
+}
+
+// endBake judges failed health checks only now, because flaky ones fail sooner or later without the change too.
+func (d *decision) endBake() Step {
+	switch since := d.bake.flapsSince; {
+	case since.IsZero():
+		return d.passStage()
+	case d.Now.Sub(since) < flappingGrace:
+		return Step{Action: Watch, Pause: pollInterval}
+	}
+	return d.fail(Flapped)
 }
 
 func (d *decision) pollBake() Step {

@@ -56,6 +56,7 @@ const (
 	Deserted            // the same, and consumers of the stage have ended
 	Untested            // those who could try the change fail for other reasons
 	Relapsed            // the change has cured a service, and one of its consumers is sick again
+	Flapped             // a canary has failed some health checks, and those that are held back have not
 	Stalled             // the timeout has passed
 	Blocked             // the same, and only consumers that fail for other reasons are in the way
 	ShortLived          // the same, because no process of a service has outlasted the bake

@@ -67,6 +67,7 @@ var reasons = map[Failure]string{
 	LockLost:    "its pipeline has lost the lock",
 	Refused:     "a consumer has failed with the change",
 	Died:        "a consumer has failed with the change",
+	Flapped:     "a consumer has failed some health checks with the change",
 	StageFailed: "a stage can't succeed",
 	Deserted:    "the consumers that had the change have stopped",
 	ShortLived:  "no process of a service has stayed up for the bake",

@@ -143,6 +143,9 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 			return err
 		}
 	}
+	if err := r.AwaitRecovery(cmd.Context(), a, c, p, f); err != nil {
+		return cli.AsRefusal(err)
+	}
 	counted, hide := trees.ShowKeysRead(cmd.Context(), a, "applying the changes to "+prefix)
 	defer hide()
 	return cli.AsRefusal(rollout.WithToken(counted, a, c, prefix, f, func(ctx context.Context, token uint64) error {

@@ -40,6 +40,9 @@ func (n *narrator) describeFailure(t turn) error {
 		return withSickness(errUntested, s)
 	case steering.Relapsed:
 		return withSickness(errRelapsed, s)
+	case steering.Flapped:
+		return fmt.Errorf("%s has failed three health checks with the change, and no consumer without it has%s",
+			s.Flapping.Name, term.Mark(s.Flapping.CheckFailure != "", ": "+s.Flapping.CheckFailure))
 	case steering.Stalled:
 		return n.describeTimeout(t)
 	case steering.Blocked:

@@ -41,7 +41,8 @@ func (n *narrator) warnOfFlapping(f *wire.Flapping) {
 		return
 	}
 	n.toldOfFlapping = true
-	cli.Notef(n.app, "warning: %s has failed three health checks with the change%s\nOnly three failures in a row stop the rollout\n",
+	cli.Notef(n.app, "warning: %s has failed three health checks with the change%s\n"+
+		"A bake fails for that if its service has held-back consumers, and none of them fails checks too\n",
 		term.Printable(f.Name), term.Mark(f.CheckFailure != "", ": "+term.Printable(f.CheckFailure)))
 }
 

@@ -46,6 +46,9 @@ type pipeline struct {
 
 // Run rolls a plan out. ctx ends when the lock of the prefix is lost, or at Ctrl-C.
 func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.Plan, token uint64, f *plans.Flags) error {
+	if err := r.awaitRecovery(ctx, a, c, plan, f, min(r.timeout, lockedRecoveryWait)); err != nil { // after a take-over
+		return err
+	}
 	ready := r.newPreparation(a, c, plan)
 	ready.record = records.Begin(cli.DefaultHolder(a), token, len(plan.Changes), f.Reason)
 	if err := ready.prepare(ctx, plan); err != nil {

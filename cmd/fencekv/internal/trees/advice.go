@@ -88,6 +88,8 @@ func AdviseStuckStatus(ctx context.Context, caller *cli.Caller, s *wire.RolloutS
 // adviseEnding leaves out the abort if that could undo a good change, and heal nobody.
 func adviseEnding(ctx context.Context, caller *cli.Caller, s *wire.RolloutStatus) string {
 	switch {
+	case len(s.Causes) == 0 && s.FlapsAlone && !s.Cures:
+		return "A consumer has failed three health checks with the change, and none without it has\n" + AdviseFailedStages(caller, s.Prefix, s.Rollout.Revision)
 	case len(s.Causes) == 0 && s.Cures:
 		return "A service has recovered with this change, and an undo may make it sick again\nTo keep it: " + EndCommand(caller, "accept", s.Prefix, s.Rollout.Revision)
 	case len(s.Causes) == 0:
