@@ -139,6 +139,16 @@ func TestTreeSchemaAndRights(t *testing.T) {
 	equal(t, "masked", []string{"app/web/file", "app/web/note"}, found.WriteOnly)
 	g.as("web", "POST", "/v1/write-only", `{"keys":["app/bill/file"]}`).fails(wire.CodeForbidden)
 
+	const guess = `{"keys":["pins/a"],"valueBase64":"MQ=="}`
+	for _, value := range []string{"1", "2", "1"} {
+		g.as("ops", "POST", "/v1/txn", txnOf("pins/a="+value)).is(200, wire.Applied)
+	}
+	equal(t, "earlier versions", []uint64{1}, decode[wire.WriteOnly](g.as("ops", "POST", "/v1/write-only", guess)).Versions)
+	for _, right := range []fsm.Right{fsm.RightRead, fsm.RightWrite} {
+		g.change(&fsm.ChangeAccess{Principals: []fsm.Principal{{Name: "bak", Grants: []fsm.Grant{{Prefix: "pins/", Rights: right}}}}})
+		g.as("bak", "POST", "/v1/write-only", guess).fails(wire.CodeForbidden)
+	}
+
 	g.change(&fsm.ChangeAccess{Principals: []fsm.Principal{{Name: "bak", Grants: []fsm.Grant{{Prefix: "app/web/", Rights: fsm.RightAdmin}}}}})
 	g.as("bak", "PUT", "/v1/kv/_schema/app/web/@tree", "{}").fails(wire.CodeForbidden)
 }

@@ -28,29 +28,102 @@ func (c *company) targetOfVersion(version int, values string, lines ...string) s
 
 // If this fails, a rollout that was undone hides a hotfix, or counts as one.
 func TestUndoneRolloutIsNoHotfix(t *testing.T) {
-	abort := func(c *company) { c.fencekv("rollout abort app/ --reason slow", "", 0, "") }
-	for name, end := range map[string]func(*company, *job){
-		"undo":  func(_ *company, j *job) { j.ends(wire.ExitRollout, "the old values are back") },
-		"abort": func(c *company, j *job) { abort(c); j.ends(wire.ExitRollout, "was aborted") },
-		"stuck": func(c *company, j *job) { j.kill(); time.Sleep(time.Minute); abort(c) },
+	inCompany(t, func(c *company) {
+		c.fencekv("apply --rollout=false "+c.targetOfVersion(1, "{a: old, extra: 100}"), "", 0, "")
+		c.fencekv("put app/extra 10 --reason incident", "", 0, "")
+		const bad = "{a: crash, extra: 100}"
+		j := c.launch("apply --replace-hotfix extra "+c.targetOfVersion(2, bad), "")
+		time.Sleep(2 * time.Second)
+		c.fencekv("put app/a 1 --wait 0s", "", wire.ExitLockHeld, "in stage 1 of 3")
+		j.ends(wire.ExitRollout, "the old values are back")
+
+		c.fencekv("apply "+c.targetOfVersion(2, bad), "", wire.ExitUsage, `revert a hotfix.*\n  app/extra: by anonymous, \S+: incident\nTo keep`)
+		c.fencekv("diff "+c.targetOfVersion(2, "{a: crash, extra: 10}"), "", 0, `to delete\nwarning: this plan repeats a change`)
+		c.fencekv("rollback app/a", "", wire.ExitUsage, `(?s)is a rollback itself.*fencekv history .*app/a.*did not succeed`)
+		c.fencekv("export app/", "", 0, `a: old\nextra: "?10\b`)
+	})
+}
+
+// If this fails, CI's retry or the next merge gives all instances a value that on-call has aborted.
+func TestAbortIsHotfix(t *testing.T) {
+	byRoute := func(s *shop) { // as the command of 0.11.0 does, or any program
+		status, err := s.admin().RolloutStatus(s.t.Context(), "app/")
+		if err == nil {
+			_, err = s.admin().AbortRollout(s.t.Context(), "app/", wire.EndRollout{Token: status.Rollout.Token})
+		}
+		if err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	for name, c := range map[string]struct {
+		isStuck bool
+		abort   func(*shop)
+	}{
+		"running":         {false, func(s *shop) { s.fencekv("rollout abort app/"+s.asAdmin, "", 0, "") }},
+		"stuck, by CI":    {true, func(s *shop) { s.fencekv("rollout abort app/ --reason slow"+s.asCI, "", 0, "") }},
+		"running, a call": {false, byRoute},
+		"stuck, a call":   {true, byRoute},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inCompany(t, func(c *company) {
-				c.fencekv("apply --rollout=false "+c.targetOfVersion(1, "{a: old, extra: 100}"), "", 0, "")
-				c.fencekv("put app/extra 10 --reason incident", "", 0, "")
-				const bad = "{a: crash, extra: 100}"
-				j := c.launch("apply --replace-hotfix extra "+c.targetOfVersion(2, bad), "")
-				time.Sleep(2 * time.Second)
-				c.fencekv("put app/a 1 --wait 0s", "", wire.ExitLockHeld, "in stage 1 of 3")
-				end(c, j)
-
-				c.fencekv("apply "+c.targetOfVersion(2, bad), "", wire.ExitUsage, `revert a hotfix.*\n  app/extra: by anonymous, \S+: incident\nTo keep`)
-				c.fencekv("diff "+c.targetOfVersion(2, "{a: crash, extra: 10}"), "", 0, `to delete\nwarning: this plan repeats a change`)
-				c.fencekv("diff "+c.targetOfVersion(1, bad), "", 0, `have changed:\n  extra: by anonymous, \S+: incident\nwarning: this plan repeats`)
-				c.fencekv("get app/extra", "", 0, `^10\b`)
+			inShop(t, func(s *shop) {
+				j := s.merge(size2, "")
+				time.Sleep(5 * time.Second)
+				if c.isStuck {
+					j.kill()
+					time.Sleep(25 * time.Second)
+				}
+				c.abort(s)
+				if !c.isStuck {
+					j.ends(wire.ExitRollout, "was aborted")
+				}
+				s.merge(size2, "").ends(wire.ExitUsage, "(?s)would revert a hotfix.*app/size.*revert the commits")
+				s.merge("{password: old, size: 2, more: 1}", "").ends(wire.ExitUsage, "would revert a hotfix")
+				s.fencekv("rollback app/size"+s.asAdmin, "", wire.ExitUsage, "is a rollback itself")
+				s.allSettleOn("size=1")
+				s.merge("{password: old, size: 1, more: 1}", "").ends(0, "rolled out")
+				s.merge(size3, "--rollout=false").ends(0, "applied")
 			})
 		})
 	}
+}
+
+// If this fails, a pipeline can't revert what it has applied with 0.11.0, or its first run takes back an edit.
+func TestHistoryWithoutMarks(t *testing.T) {
+	inShop(t, func(s *shop) {
+		ctx, kv := s.t.Context(), s.admin()
+		applyUnmarked := func(key, value string) { // like apply FILE PREFIX/ of 0.11.0
+			lease, err := kv.Lock(ctx, "old/", client.LockOptions{})
+			if err != nil {
+				s.t.Fatal(err)
+			}
+			_, err = kv.Txn(ctx, "old/", []client.Op{client.PutOp(key, []byte(value), client.Condition{})}, lease.Fence())
+			if err := errors.Join(err, lease.Release(ctx)); err != nil {
+				s.t.Fatal(err)
+			}
+		}
+		diff := func(values string, code int, pattern string) {
+			s.t.Helper()
+			path := s.target(values)
+			if err := os.WriteFile(path, []byte("{fencekvTarget: 2, prefix: old/, source: app.yaml, rollout: false}"), 0o600); err != nil {
+				s.t.Fatal(err)
+			}
+			s.fencekv("diff "+path+s.asAdmin, "", code, pattern)
+		}
+		const passes = `to delete\n\z`
+		applyUnmarked("old/a", "one")
+		applyUnmarked("old/a", "two")
+		applyUnmarked("old/b", "one")
+		diff("{a: one}", 0, passes)
+
+		s.fencekv("put old/a incident"+s.asAdmin, "", 0, "")
+		diff("{a: two, b: one}", wire.ExitUsage, "would revert a hotfix")
+		s.fencekv("rollback old/a"+s.asAdmin, "", 0, "")
+		diff("{a: one, b: one}", 0, passes)
+		diff("{a: incident, b: one}", 0, passes)
+
+		s.fencekv("put old/limit 1"+s.asAdmin, "", 0, "")
+		diff("{a: two, b: one}", wire.ExitUsage, "fencekv delete .*old/limit")
+	})
 }
 
 // If this fails, apply reverts a hotfix that has arrived while it waited for the lock.

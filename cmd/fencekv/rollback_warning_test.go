@@ -62,7 +62,7 @@ func TestRollbackWarnsOfFailedRollouts(t *testing.T) {
 				c.fencekv(fmt.Sprint("rollback app/ --dry-run --only ", h.Revision), "", 0, test.warning)
 				c.fencekv("diff - app/", "a: new", 0, test.warning)
 				c.namesNoFailedRollout("diff - app/", "a: two")
-				c.fencekv("rollback app/a", "", 0, test.warning)
+				c.fencekv(fmt.Sprint("rollback app/a v", h.History[0].Version), "", 0, test.warning)
 				c.namesNoFailedRollout("rollback app/a v1", "")
 				c.fencekv("rollback app/ --yes", "", 0, test.warning) // to the copy that the first rollback wrote
 			})

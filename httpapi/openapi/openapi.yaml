@@ -989,7 +989,8 @@ paths:
       description: >-
         Lists the keys that a schema marks as `writeOnly`. They need not exist. Changes nothing.
         `FOLDER/@tree` stands for all keys that the folder could have.
-        Needs the right `read` or `write` on each key.
+        Needs the right `read` or `write` on each key. With `valueBase64`, it also finds the earlier
+        versions of one key that have that value, and needs both rights.
       requestBody:
         required: true
         content:
@@ -2832,6 +2833,7 @@ components:
       required: [keys]
       properties:
         keys: {type: array, items: {type: string}, description: "1 to 4,000 keys."}
+        valueBase64: {type: string, format: byte, description: A value to look for in the history of the only key.}
 
     WriteOnly:
       description: The keys that a schema marks as `writeOnly`.
@@ -2841,6 +2843,7 @@ components:
           required: [writeOnly]
           properties:
             writeOnly: {type: array, items: {type: string}}
+            versions: {type: array, items: {type: integer, format: int64}, description: The earlier versions that have `valueBase64`.}
 
     Value:
       description: A value in JSON. At most one of the fields is set, and readers must handle both.

@@ -3,10 +3,14 @@ package wire
 // WriteOnlyQuery asks which of at most 4,000 keys a schema marks as writeOnly. They need not exist.
 type WriteOnlyQuery struct {
 	Keys []string `json:"keys"`
+
+	// ValueBase64 asks which earlier versions of the only key have this value. It needs the rights to read and to write.
+	ValueBase64 *[]byte `json:"valueBase64,omitempty"`
 }
 
 // WriteOnly answers a WriteOnlyQuery.
 type WriteOnly struct {
-	WriteOnly []string `json:"writeOnly"` // the keys whose values should be masked
+	WriteOnly []string `json:"writeOnly"`          // the keys whose values should be masked
+	Versions  []uint64 `json:"versions,omitempty"` // that have WriteOnlyQuery.ValueBase64, the newest first
 	Read
 }

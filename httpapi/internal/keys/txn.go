@@ -2,6 +2,7 @@ package keys
 
 import (
 	"cmp"
+	"crypto/subtle"
 	"fmt"
 	"maps"
 	"net/http"
@@ -174,6 +175,13 @@ func (h *Handlers) FindWriteOnly(w http.ResponseWriter, c *call.Call) error {
 		}
 		c.Needs = append(c.Needs, fsm.Need{Right: fsm.RightRead | fsm.RightWrite, Key: key})
 	}
+	if body.ValueBase64 != nil {
+		if len(body.Keys) > 1 {
+			return problem.Invalid("valueBase64", "needs exactly one key")
+		}
+		// The audit log has no read for this, so it must not let a mere reader try out passwords.
+		c.Needs = []fsm.Need{{Right: fsm.RightRead, Key: body.Keys[0]}, {Right: fsm.RightWrite, Key: body.Keys[0]}}
+	}
 	if err := h.Access.Require(c); err != nil {
 		return err
 	}
@@ -186,6 +194,27 @@ func (h *Handlers) FindWriteOnly(w http.ResponseWriter, c *call.Call) error {
 		return err
 	}
 	w.Header()[wire.HeaderOutcome] = call.Outcomes[wire.NotApplied]
-	call.SendOK(w, &wire.WriteOnly{WriteOnly: keys, Read: read})
+	response := &wire.WriteOnly{WriteOnly: keys, Read: read}
+	if body.ValueBase64 != nil {
+		response.Versions = findVersions(state, body.Keys[0], *body.ValueBase64)
+	}
+	call.SendOK(w, response)
 	return nil
+}
+
+// findVersions returns the earlier versions of a key that have a value, among those that its history lists.
+func findVersions(state *fsm.State, key string, value []byte) (versions []uint64) {
+	e := state.Entry(key)
+	if e == nil {
+		return nil
+	}
+	for v := range state.Values(e) {
+		if e.Now.Version-v.Version > wire.MaxPage {
+			break
+		}
+		if v != e.Now && !v.Deleted && subtle.ConstantTimeCompare(v.Data, value) == 1 {
+			versions = append(versions, v.Version)
+		}
+	}
+	return versions
 }

@@ -14,6 +14,10 @@ import (
 const (
 	UndoReason  = "the rollout failed" // ends the reason of a pipeline's undo
 	AbortHolder = "rollout abort"      // holds the lock for the abort of a stuck rollout
+
+	// These end the request ID of an abort.
+	AbortMark    = "-abort"        // somebody has asked for it
+	TakeOverMark = "-abort-target" // apply has decided on it; each mark of apply ends in -target
 )
 
 // A retention can keep any number of values, so these limit the work of one request.
@@ -145,12 +149,8 @@ func isUndoOf(v, next *fsm.Value) bool {
 		return false
 	}
 	borrowsToken := next.Token == v.Token && next.Author != v.Author // as the abort of a running rollout does
-	return borrowsToken || HasUndoMark(next.Holder, next.Reason)
-}
-
-// HasUndoMark reports whether the holder or the reason of a write is that of a rollout's undo.
-func HasUndoMark(holder, reason string) bool {
-	return holder == AbortHolder || strings.HasSuffix(reason, ": "+UndoReason)
+	isAbort := next.Holder == AbortHolder || strings.HasSuffix(next.RequestID, AbortMark) || strings.HasSuffix(next.RequestID, TakeOverMark)
+	return borrowsToken || isAbort || strings.HasSuffix(next.Reason, ": "+UndoReason)
 }
 
 // recordsOf returns the last record of each rollout of a prefix that the store still has.

@@ -42,6 +42,21 @@ func (c *Caller) fencing(ctx context.Context, key string) (*wire.Fenced, error) 
 	return decode[wire.Fenced](c.Do(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteFenced + wire.KeyPath(key)}))
 }
 
+// FindVersions returns the earlier versions of a key that have a value. Only plans compare passwords without reading them.
+func FindVersions(ctx context.Context, c *client.Client, key string, value []byte) ([]uint64, error) {
+	body, err := json.Marshal(wire.WriteOnlyQuery{Keys: []string{key}, ValueBase64: new(append([]byte{}, value...))})
+	if err != nil {
+		return nil, fmt.Errorf("encode request: %w", err)
+	}
+	found, err := decode[wire.WriteOnly](c.Do(ctx, client.Call{
+		Method: http.MethodPost, Path: wire.RouteWriteOnly, Header: http.Header{"Content-Type": {wire.TypeJSON}}, Body: body,
+	}))
+	if err != nil {
+		return nil, err
+	}
+	return found.Versions, nil
+}
+
 // Hello asks the node at endpoint for its identity. Hello and Join speak the protocol between nodes.
 func (c *Caller) Hello(ctx context.Context, endpoint string) (*cluster.Hello, error) {
 	return decode[cluster.Hello](c.Do(ctx, client.Call{Method: http.MethodGet, Path: wire.RoutePeer, Endpoint: endpoint}))

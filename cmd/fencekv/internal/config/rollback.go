@@ -28,7 +28,8 @@ func RollbackCommand(a *cli.App) *cobra.Command {
 		Short: "Go back to an earlier value of a key, or state of a tree",
 		Long: `Write an earlier value of a key again. Name its version, such as v1, which
 fencekv history KEY lists. Without one, it rolls back the last write or delete.
-So a second rollback takes back the first.
+So a second rollback takes back the first. But after an undo, an abort or a
+rollback of the tree, you must name the version.
 
 This is a new write with the same rules as put, so the history keeps both. It is
 refused if somebody else writes the key at the same time.
@@ -93,6 +94,9 @@ value is no longer kept, or if the tree changes meanwhile.`,
 			case wrote == 0 && version == "" && cmd.Flag("request-base").Changed && h.Revision > f.RequestBase:
 				return fmt.Errorf("%s was written after the first try, so this would undo another write\nCheck fencekv history, and name the version that you want", term.Printable(key))
 			}
+			if wrote == 0 && version == "" && history.HasTreeRollbackReason(h.Reason) {
+				return refuseAfterUndo(a, h, to)
+			}
 			e, err := c.Get(cmd.Context(), key, client.AsOf(to.Revision))
 			if err != nil {
 				return cli.AsRefusal(err)
@@ -133,6 +137,16 @@ value is no longer kept, or if the tree changes meanwhile.`,
 	cmd.Flags().BoolVar(&treeFlags.Dry, "dry-run", false, "only show what would change under PREFIX/")
 	cmd.Flags().StringSliceVar(&only, "only", nil, "roll back just the changes of these `revisions` under PREFIX/, such as 12 or 12,15")
 	return cmd
+}
+
+// refuseAfterUndo is for a key whose previous version somebody has taken back together with its tree.
+func refuseAfterUndo(a *cli.App, h *client.History, to wire.ValueMeta) error {
+	advice := "This brings back what it has replaced:\n  " + a.Flags.Suggest("rollback", h.Key, cli.VersionName(to.Version))
+	if len(plans.FailedValuesOfVersion(h, to)) > 0 {
+		advice = fmt.Sprintf("The rollout of %s did not succeed.", cli.VersionName(to.Version))
+	}
+	return fmt.Errorf("the last change of %s is a rollback itself\nNothing was changed. Name a version that this lists: %s\n%s",
+		term.Printable(h.Key), a.Flags.Suggest("history", h.Key), advice)
 }
 
 // keyRollback writes an earlier value of a key again.

@@ -1,7 +1,6 @@
 package plans
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 
@@ -70,38 +69,46 @@ func (v failedValue) describe() string {
 }
 
 // findFailedValues looks at the first of some keys of the plan. It leaves out those that it can't check.
-func (u *undoing) findFailedValues(ctx context.Context, keys []string) (found FailedValues) {
-	seen := map[string]bool{}
-	u.reads = 0
+func (p *Plan) findFailedValues(ctx context.Context, keys []string) (found FailedValues) {
+	passwords, err := p.readMask(ctx)
+	if err != nil || len(keys) == 0 {
+		return nil
+	}
+	planned := make(map[string]*tree.Change, len(p.Changes))
+	for i, c := range p.Changes {
+		if !changesOnlyKind(c) {
+			planned[p.Have.Prefix+c.Key] = &p.Changes[i]
+		}
+	}
+	reads := 0
 	for _, key := range keys {
-		if seen[key] || u.planned[key] == nil || len(seen) == maxHistoryReads {
+		c := planned[key]
+		if c == nil {
 			continue
 		}
-		seen[key] = true
-		h, err := u.plan.client.History(ctx, key)
+		delete(planned, key)
+		h, err := p.client.History(ctx, key)
 		if err != nil {
 			break
 		}
+		want := &c.Want
+		if c.Kind == tree.Delete {
+			want = nil
+		}
+		values := &earlierValues{client: p.client, key: key, isPassword: passwords[c.Key]}
 		for _, version := range h.History {
-			if failed := FailedValuesOfVersion(h, version); failed != nil && u.restores(ctx, key, version) {
+			failed := FailedValuesOfVersion(h, version)
+			if failed == nil {
+				continue
+			}
+			if repeats, err := values.has(ctx, version, want); err == nil && repeats {
 				found = append(found, failed...)
 				break
 			}
 		}
+		if reads++; reads == maxHistoryReads {
+			break
+		}
 	}
 	return found
-}
-
-// restores reports whether the plan returns a key to a version.
-func (u *undoing) restores(ctx context.Context, key string, version wire.ValueMeta) bool {
-	planned := u.planned[key]
-	if deletes := planned.Kind == tree.Delete; deletes || version.Deleted {
-		return deletes == version.Deleted
-	}
-	if version.Size != len(planned.Want.Data) || !u.mayReadEarlier(ctx, planned) {
-		return false
-	}
-	u.reads++
-	earlier, err := u.plan.client.Get(ctx, key, client.AsOf(version.Revision))
-	return err == nil && bytes.Equal(earlier.Value, planned.Want.Data)
 }

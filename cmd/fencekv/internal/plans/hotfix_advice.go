@@ -23,7 +23,11 @@ func (k keyPast) isRolledBack(prefix prefixPast) bool {
 	if planned < 0 {
 		return false
 	}
-	if k.isBack && k.writes[planned].Revision > prefix.firstChange { // no commit precedes the first values
+	isBack := k.isComplete && k.isAbsent // to the state from just before that write
+	if planned+1 < len(k.writes) {
+		isBack = k.writes[planned+1].isCurrent
+	}
+	if isBack && k.writes[planned].Revision > prefix.firstChange { // no commit precedes the first values
 		return true
 	}
 	for since := k.writes[:planned]; len(since) > 0; since = since[1:] {
@@ -62,11 +66,19 @@ func (p *Plan) refuseHotfixes(a *cli.App, refused []*hotfix) error {
 	if len(refused) > 1 {
 		what = fmt.Sprintf("the hotfixes of %d keys", len(refused))
 	}
-	lines := []string{"this plan would revert " + what + ". Nothing was changed"}
+	would := "would"
+	if !slices.ContainsFunc(refused, func(h *hotfix) bool { return h.Verdict == revertsHotfix }) {
+		would = "may"
+	}
+	lines := []string{"this plan " + would + " revert " + what + ". Nothing was changed"}
 	var commands, flags []string
 	for _, h := range refused[:min(len(refused), namedHotfixes)] {
-		lines = append(lines, fmt.Sprintf("  %s: %s%s", term.Printable(h.key), h.byline(), term.Mark(h.isRollback, " (rolled back)")))
+		lines = append(lines, fmt.Sprintf("  %s: %s%s", term.Printable(h.key), h.byline(), h.remark()))
 		if h.isRollback { // a command would give the bad value to all instances, without canaries
+			continue
+		}
+		flags = append(flags, "--"+ReplaceHotfixFlag+" "+term.Printable(shell.Word(h.key)))
+		if h.isPassword { // the old one may have leaked
 			continue
 		}
 		command := a.Flags.Suggest("delete", h.key)
@@ -74,21 +86,34 @@ func (p *Plan) refuseHotfixes(a *cli.App, refused []*hotfix) error {
 			command = a.Flags.Suggest("rollback", h.key, cli.VersionName(h.version))
 		}
 		commands = append(commands, "  "+term.Printable(command))
-		flags = append(flags, "--"+ReplaceHotfixFlag+" "+term.Printable(shell.Word(h.key)))
 	}
 	if more := len(refused) - namedHotfixes; more > 0 {
 		lines = append(lines, fmt.Sprintf("  ... and %d more, which fencekv diff --full shows", more))
 	}
 	pass := term.Mark(p.saved != nil, "make a new plan and ") + "pass"
 	if slices.ContainsFunc(refused, func(h *hotfix) bool { return h.isRollback }) {
-		lines = append(lines, "After a rollback, revert the commits that it took back, until the files have the stored values.",
+		lines = append(lines, "After a rollback or an abort, revert the commits that it took back, until the files have the stored values.",
 			"If their change has become safe, "+pass+" --replace-hotfix for each of its keys.")
 	}
 	lines = append(lines, "To keep a hotfix, put its value into the file, or make the same delete there.")
 	if commands != nil {
-		lines = slices.Concat(lines,
-			[]string{"To end it at once, without canaries, roll it back:"}, commands,
-			[]string{"To let the plan replace it, " + pass + ":", "  " + strings.Join(flags, " ")})
+		lines = slices.Concat(lines, []string{"To end it at once, without canaries, roll it back:"}, commands)
+	}
+	if flags != nil {
+		lines = append(lines, "To let the plan replace it, "+pass+":", "  "+strings.Join(flags, " "))
 	}
 	return errors.New(strings.Join(lines, "\n"))
+}
+
+// remark ends the line of a hotfix that refuses a plan.
+func (h *hotfix) remark() string {
+	switch {
+	case h.Verdict == mayRevertPassword:
+		return " (the store can't tell whether the plan has a new password or an old one)"
+	case h.isRollback:
+		return " (rolled back)"
+	case h.isPassword:
+		return " (the plan has an old password)"
+	}
+	return ""
 }

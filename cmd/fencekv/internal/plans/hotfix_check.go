@@ -3,6 +3,7 @@ package plans
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/fencekv/fencekv/client/tree"
@@ -51,7 +52,7 @@ func (p *Plan) replaceableHotfixes() map[string]bool {
 // hotfixReport has what a plan does to the writes that may be hotfixes.
 type hotfixReport struct {
 	found     []*hotfix
-	corrected []string // see hotfixSearch.corrected
+	corrected []string // the keys that a rollback or a hotfix has written, because a failed rollout ends in one of those
 	revision  uint64   // of the store when it was read
 }
 
@@ -67,14 +68,16 @@ type hotfix struct {
 
 	key, name  string // with and without the prefix
 	version    uint64 // see versionBeforeHotfix
-	isMarked   bool   // another author has applied a target
+	isApplied  bool   // by another author
+	isPassword bool   // that the plan sets
 	isRollback bool   // see isRolledBack
 	isDeleted  bool   // by the plan
 }
 
 func newHotfix(prefix string, c tree.Change, v verdict, w keyWrite, past keyPast) *hotfix {
 	h := &hotfix{Verdict: v, Revision: w.Revision, Author: w.Author, Person: w.Person, Reason: w.Reason, At: w.At, key: prefix + c.Key, name: c.Key}
-	h.version, h.isMarked, h.isDeleted = past.versionBeforeHotfix(), isMarked(w.RequestID), past.deletes
+	h.version, h.isApplied, h.isDeleted = past.versionBeforeHotfix(), w.origin != byHand, past.deletes
+	h.isPassword = past.isPassword && !past.deletes
 	return h
 }
 
@@ -101,12 +104,12 @@ func (p *Plan) CheckHotfixes(ctx context.Context, a *cli.App, f *Flags) (err err
 		return nil
 	}
 	defer a.Progress.Show("looking for hotfixes under " + p.Have.Prefix)()
-	if p.hotfixes, err = p.findHotfixes(ctx); err != nil {
+	if p.hotfixes, err = p.findHotfixes(ctx, math.MaxInt); err != nil {
 		return failedCheck(err)
 	}
 	var refused []*hotfix
 	for _, h := range p.hotfixes.found {
-		h.Refused = h.Verdict == revertsHotfix && !slices.ContainsFunc(p.replaceHotfixes(f), h.isCalled)
+		h.Refused = h.Verdict.refuses() && !slices.ContainsFunc(p.replaceHotfixes(f), h.isCalled)
 		if h.Refused {
 			refused = append(refused, h)
 		}
@@ -136,7 +139,7 @@ func (p *Plan) CheckHotfixesAgain(ctx context.Context, a *cli.App, f *Flags, rev
 		return err
 	}
 	for _, h := range p.hotfixes.byName() {
-		if h.Verdict == revertsHotfix && h.Revision > earlier.revision { // whoever gave the flag has not seen this one
+		if h.Verdict.refuses() && h.Revision > earlier.revision { // whoever gave the flag has not seen this one
 			return &trees.OutdatedError{
 				Prefix: p.Have.Prefix,
 				Wrong:  fmt.Sprintf("%s has got another hotfix meanwhile, %s", term.Printable(h.key), h.byline()),
@@ -157,38 +160,38 @@ func failedCheck(err error) error {
 
 // whyNotRefused ends the warning of a hotfix that a plan replaces.
 var whyNotRefused = map[verdict]string{
-	revertsHotfix:   "--replace-hotfix allows it",
-	setsNewValue:    "the file has a new value for it",
-	changesPassword: "passwords are not compared",
-	lacksHistory:    "its history is too short to compare",
-	precedesRestore: "it was written before a restore",
-	precedesTargets: "no target is known to have written before it",
-
+	revertsHotfix:      "the plan takes it back",
+	mayRevertPassword:  "the plan may have an old password",
+	setsNewValue:       "the file has a new value for it",
+	changesPassword:    "only apply compares passwords",
+	lacksHistory:       "its history is too short to compare",
+	precedesRestore:    "it was written before a restore",
 	revertsOtherAuthor: "the plan takes it back",
 }
 
-// noteReport warns of the hotfixes that don't refuse the plan, unless an earlier report has them. That may be nil.
-func (p *Plan) noteReport(a *cli.App, earlier *hotfixReport) {
-	known := earlier.byName()
-	var unmarked, marked []string
-	for _, h := range p.hotfixes.found {
-		isKnown := known[h.name] != nil && known[h.name].Revision == h.Revision
-		if h.Refused || isKnown {
+// noteReport warns of the hotfixes of a report that don't refuse the plan, and are news.
+func (p *Plan) noteReport(a *cli.App, report *hotfixReport, isNews func(*hotfix) bool) {
+	var edited, applied []string
+	for _, h := range report.found {
+		if h.Refused || !isNews(h) {
 			continue
 		}
 		why := whyNotRefused[h.Verdict]
-		if h.Verdict == setsNewValue && h.isDeleted {
+		switch {
+		case h.Verdict == setsNewValue && h.isDeleted:
 			why = "the file no longer has this key"
+		case h.Verdict.refuses() && report == p.hotfixes:
+			why = "--replace-hotfix allows it"
 		}
 		line := fmt.Sprintf("  %s: %s (%s)", term.Printable(h.name), h.byline(), why)
-		if h.isMarked {
-			marked = append(marked, line)
+		if h.isApplied {
+			applied = append(applied, line)
 		} else {
-			unmarked = append(unmarked, line)
+			edited = append(edited, line)
 		}
 	}
-	noteReplaced(a, "what was written without a target", unmarked)
-	noteReplaced(a, "what another author has applied with a target", marked)
+	noteReplaced(a, "what was changed by hand", edited)
+	noteReplaced(a, "what another author has applied", applied)
 }
 
 // noteUnusedKeys warns of the keys of ReplaceHotfixFlag that make no difference. Left in a pipeline, they would

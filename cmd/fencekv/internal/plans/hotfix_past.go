@@ -15,15 +15,15 @@ import (
 // parallelReads is the number of keys whose pasts are read at once.
 const parallelReads = 8
 
-// pastReader collects the facts for judgeHotfix. It needs only the right to read.
+// pastReader collects the facts for judgeHotfix. Except for passwords, it needs only the right to read.
 type pastReader struct {
 	plan      *Plan
 	passwords mask
-	applier   author
+	authors   *authors
 }
 
-// findHotfixes judges each key that the plan changes.
-func (p *Plan) findHotfixes(ctx context.Context) (*hotfixReport, error) {
+// findHotfixes judges the keys that the plan changes. It reads the pasts of at most so many.
+func (p *Plan) findHotfixes(ctx context.Context, most int) (*hotfixReport, error) {
 	passwords, err := p.readMask(ctx)
 	if err != nil {
 		return nil, err
@@ -33,10 +33,14 @@ func (p *Plan) findHotfixes(ctx context.Context) (*hotfixReport, error) {
 	if err != nil {
 		return nil, err
 	}
-	pipeline := findPipeline(newest)
-	r.applier = p.findApplier(ctx, pipeline)
+	r.authors = p.findAuthors(ctx, newest)
 	changes := r.findDoubtful(newest)
-	pasts, err := r.readKeys(ctx, changes)
+	changes = changes[:min(len(changes), most)]
+	pasts := make([]keyPast, len(changes))
+	err = inParallel(ctx, len(changes), func(ctx context.Context, i int) (err error) {
+		pasts[i], err = r.readKey(ctx, changes[i])
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +48,10 @@ func (p *Plan) findHotfixes(ctx context.Context) (*hotfixReport, error) {
 	if err != nil {
 		return nil, err
 	}
-	prefix.pipeline = pipeline
+	err = inParallel(ctx, len(changes), func(ctx context.Context, i int) error { return r.examine(ctx, changes[i], &pasts[i], prefix) })
+	if err != nil {
+		return nil, err
+	}
 	report := &hotfixReport{revision: newest.StoreRevision}
 	for i, c := range changes {
 		verdict, write := judgeHotfix(pasts[i], prefix)
@@ -70,7 +77,7 @@ func (r pastReader) readChanges(ctx context.Context, options ...client.ReadOptio
 	return r.plan.client.Changes(ctx, r.plan.Have.Prefix, options...)
 }
 
-// findDoubtful returns the changes of the plan whose keys may have a last write that is unmarked, or by another
+// findDoubtful returns the changes of the plan whose keys may have a last write by hand, or by another
 // author. Usually the newest page of the history clears all keys, so that none needs a request.
 func (r pastReader) findDoubtful(newest *client.Changes) (doubtful []tree.Change) {
 	cleared, deleted := map[string]bool{}, map[string]bool{}
@@ -82,11 +89,11 @@ func (r pastReader) findDoubtful(newest *client.Changes) (doubtful []tree.Change
 		for _, k := range change.Keys {
 			if _, seen := cleared[k.Key]; !seen {
 				hasNoPast := k.Version == 1 && !deleted[k.Key] // that the plan could return to
-				isOrdinary := hasNoPast || authorOf(change.Author, change.Person) == r.applier
-				cleared[k.Key] = isMarked(change.RequestID) && isOrdinary
+				isOrdinary := hasNoPast || authorOf(change.Author, change.Person) == r.authors.applier
+				cleared[k.Key] = r.authors.isDeployed(change) && isOrdinary
 			}
 		}
-		if len(change.MoreKeys) > 0 && !isMarked(change.RequestID) {
+		if len(change.MoreKeys) > 0 && !r.authors.isDeployed(change) {
 			listsAllKeys = false
 			break
 		}
@@ -105,28 +112,26 @@ func (r pastReader) findDoubtful(newest *client.Changes) (doubtful []tree.Change
 
 func changesOnlyKind(c tree.Change) bool { return c.Kind == tree.Update && c.Have.Equal(c.Want) }
 
-func (r pastReader) readKeys(ctx context.Context, changes []tree.Change) ([]keyPast, error) {
+// inParallel calls read for each number below n, and stops at the first error.
+func inParallel(ctx context.Context, n int, read func(context.Context, int) error) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	pasts := make([]keyPast, len(changes))
 	var readers sync.WaitGroup
-	for first := range min(parallelReads, len(changes)) {
+	for first := range min(parallelReads, n) {
 		readers.Go(func() {
-			for i := first; i < len(changes) && ctx.Err() == nil; i += parallelReads {
-				var err error
-				if pasts[i], err = r.readKey(ctx, changes[i]); err != nil {
+			for i := first; i < n && ctx.Err() == nil; i += parallelReads {
+				if err := read(ctx, i); err != nil {
 					fail(err)
 				}
 			}
 		})
 	}
 	readers.Wait()
-	return pasts, context.Cause(ctx)
+	return context.Cause(ctx)
 }
 
 func (r pastReader) readKey(ctx context.Context, c tree.Change) (keyPast, error) {
-	key := r.plan.Have.Prefix + c.Key
-	h, err := r.plan.client.History(ctx, key)
+	h, err := r.plan.client.History(ctx, r.plan.Have.Prefix+c.Key)
 	if client.CodeOf(err) == wire.CodeKeyNotFound {
 		return keyPast{isComplete: true}, nil
 	}
@@ -134,40 +139,71 @@ func (r pastReader) readKey(ctx context.Context, c tree.Change) (keyPast, error)
 		return keyPast{}, err
 	}
 	past := pastOf(h)
-	past.isPassword, past.deletes = r.passwords[c.Key], c.Kind == tree.Delete
+	past.isPassword, past.deletes, past.isAbsent = r.passwords[c.Key], c.Kind == tree.Delete, c.Kind == tree.Add
+	return past, nil
+}
+
+// examine adds to a past where its writes come from, and which of them have the planned or the current state.
+func (r pastReader) examine(ctx context.Context, c tree.Change, past *keyPast, prefix prefixPast) error {
+	isFirstValue := past.isComplete && len(past.writes) == 1 && past.writes[0].Revision == prefix.firstChange
+	if len(past.writes) == 0 || isFirstValue { // it is no hotfix, whoever has written it
+		past.writes = nil
+		return nil
+	}
+	lock, err := r.plan.client.LockDetail(ctx, r.plan.Have.Prefix+c.Key)
+	var ownToken uint64
+	if err == nil {
+		ownToken = lock.Issued
+	} else if client.CodeOf(err) != wire.CodeLockNotFound {
+		return err
+	}
 	for i, w := range past.writes {
-		past.writes[i].isByOther = authorOf(w.Author, w.Person) != r.applier
+		past.writes[i].origin = r.authors.findOrigin(w, *past, prefix, ownToken)
 	}
-	last, earlier, _ := past.splitAtLastWrite()
-	if last != nil && isMarked(last.RequestID) && last.isByOther {
-		earlier, _ = past.beforeOtherAuthor(last)
+	if at := past.lastWrite(); at == len(past.writes) || past.writes[at].origin == byApplier {
+		return nil
 	}
-	for i := range earlier {
-		w := &earlier[i]
-		if w.isPlanned, err = r.isPlanned(ctx, c, w.ValueMeta); err != nil || w.isPlanned {
+	current, planned := &c.Have, &c.Want
+	switch c.Kind {
+	case tree.Add:
+		current = nil
+	case tree.Delete:
+		planned = nil
+	}
+	values := &earlierValues{client: r.plan.client, key: r.plan.Have.Prefix + c.Key, isPassword: past.isPassword, mayWrite: !r.authors.isGuess}
+	keepsValue := c.Kind == tree.Update && bytes.Equal(c.Have.Data, c.Want.Data)
+	for i := 1; i < len(past.writes); i++ {
+		w := &past.writes[i]
+		if w.isPlanned, err = values.has(ctx, w.ValueMeta, planned); err != nil {
+			return err
+		}
+		if w.isCurrent, err = values.has(ctx, w.ValueMeta, current); err != nil {
+			return err
+		}
+		if keepsValue { // the file has the value of the hotfix, so only the content type can go back
+			w.isPlanned = w.isPlanned && w.ContentType == c.Want.ContentType
+			w.isCurrent = w.isCurrent && w.ContentType == c.Have.ContentType
+		}
+		if past.hasEnoughAt(i) { // a retention can keep many more
 			break
 		}
 	}
-	if err == nil {
-		past.isBack, err = r.isBack(ctx, c, past)
-	}
-	return past, err
+	past.comparison = values.comparison
+	return nil
 }
 
-// isBack returns keyPast.isBack.
-func (r pastReader) isBack(ctx context.Context, c tree.Change, past keyPast) (bool, error) {
-	planned, isAbsent := past.plannedIndex(), c.Kind == tree.Add
-	switch {
-	case planned < 0:
-		return false, nil
-	case planned == len(past.writes)-1:
-		return past.isComplete && isAbsent, nil
+// hasEnoughAt reports whether the writes before a position can change neither the verdict nor the advice.
+func (k keyPast) hasEnoughAt(i int) bool {
+	at := k.lastWrite()
+	if at >= i || k.isPassword {
+		return false
 	}
-	toPresent := tree.Change{Key: c.Key, Kind: tree.Add, Want: c.Have}
-	if isAbsent {
-		toPresent.Kind = tree.Delete
+	isEnd := keyWrite.isDeployment
+	if k.writes[at].origin == byPipeline {
+		isEnd = keyWrite.isOwn
 	}
-	return r.isPlanned(ctx, toPresent, past.writes[planned+1].ValueMeta)
+	earlier, hasEnd := k.since(at, isEnd)
+	return k.writes[at].isOwn() || hasEnd && i > at+len(earlier)
 }
 
 // pastOf returns the writes of a key as its tree sees them. A value that expires is no part of the tree, so it
@@ -190,29 +226,14 @@ func pastOf(h *client.History) keyPast {
 	return past
 }
 
-// isPlanned reports whether a change gives its key the state of a version. It reads no password, because the
-// audit log would record that.
-func (r pastReader) isPlanned(ctx context.Context, c tree.Change, v wire.ValueMeta) (bool, error) {
-	switch deletes := c.Kind == tree.Delete; {
-	case deletes || v.Deleted:
-		return deletes == v.Deleted, nil
-	case v.Size != len(c.Want.Data) || r.passwords[c.Key]:
-		return false, nil
-	case c.Kind == tree.Update && bytes.Equal(c.Have.Data, c.Want.Data) && v.ContentType != c.Want.ContentType:
-		return false, nil // the file has the value of the hotfix
-	}
-	earlier, err := r.plan.client.Get(ctx, r.plan.Have.Prefix+c.Key, client.AtVersion(v.Version))
-	if err != nil {
-		return false, err
-	}
-	return bytes.Equal(earlier.Value, c.Want.Data), nil
-}
-
 // readPrefix reads the history from its newest page on, until it has a mark before all unmarked last writes. Older
 // marks would change no verdict.
 func (r pastReader) readPrefix(ctx context.Context, page *client.Changes, pasts []keyPast) (_ prefixPast, err error) {
 	prefix := prefixPast{restore: page.Restored}
-	noteMark := func(revision uint64, requestID string) {
+	note := func(revision, token uint64, requestID string) {
+		if token != 0 {
+			prefix.firstFenced = min(revision, cmp.Or(prefix.firstFenced, revision))
+		}
 		if isMarked(requestID) {
 			prefix.firstMark = min(revision, cmp.Or(prefix.firstMark, revision))
 		}
@@ -220,15 +241,15 @@ func (r pastReader) readPrefix(ctx context.Context, page *client.Changes, pasts 
 	oldestUnmarked := uint64(math.MaxUint64)
 	for _, past := range pasts {
 		for _, w := range past.writes {
-			noteMark(w.Revision, w.RequestID)
+			note(w.Revision, w.Token, w.RequestID)
 		}
-		if last, _, _ := past.splitAtLastWrite(); last != nil && !isMarked(last.RequestID) {
-			oldestUnmarked = min(oldestUnmarked, last.Revision)
+		if at := past.lastWrite(); at < len(past.writes) && !isMarked(past.writes[at].RequestID) {
+			oldestUnmarked = min(oldestUnmarked, past.writes[at].Revision)
 		}
 	}
 	for {
 		for _, change := range page.Changes {
-			noteMark(change.Revision, change.RequestID)
+			note(change.Revision, change.Token, change.RequestID)
 			prefix.firstChange = change.Revision
 		}
 		hasOlderMark := prefix.firstMark != 0 && prefix.firstMark < oldestUnmarked

@@ -5,11 +5,9 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/history"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
-// targetMark ends the request ID of each write by a target. Stored data has it, so it never changes.
+// targetMark ends the request ID of each write by apply. Stored data has it, so it never changes.
 const targetMark = "-target"
 
 func isMarked(requestID string) bool { return strings.HasSuffix(requestID, targetMark) }
@@ -17,18 +15,23 @@ func isMarked(requestID string) bool { return strings.HasSuffix(requestID, targe
 // verdict says what a plan does to the last write of a key, if that may be a hotfix. JSON shows its text.
 type verdict string
 
-// Only revertsHotfix refuses a plan. The others get a warning.
+// These refuse a plan.
 const (
-	noHotfix        verdict = ""
-	revertsHotfix   verdict = "reverts"
-	setsNewValue    verdict = "new_value"
-	changesPassword verdict = "password"
-	lacksHistory    verdict = "missing_history"
-	precedesRestore verdict = "before_restore"
-	precedesTargets verdict = "before_targets"
+	revertsHotfix     verdict = "reverts"
+	mayRevertPassword verdict = "unknown_password"
+)
 
+// These get a warning, except for the first.
+const (
+	noHotfix           verdict = ""
+	setsNewValue       verdict = "new_value"
+	changesPassword    verdict = "password"
+	lacksHistory       verdict = "missing_history"
+	precedesRestore    verdict = "before_restore"
 	revertsOtherAuthor verdict = "other_author"
 )
+
+func (v verdict) refuses() bool { return v == revertsHotfix || v == mayRevertPassword }
 
 // keyPast has the facts about one key that a plan changes.
 type keyPast struct {
@@ -36,101 +39,153 @@ type keyPast struct {
 	isComplete bool       // the key did not exist before the oldest of them
 	isPassword bool
 	deletes    bool // the plan deletes the key
+	isAbsent   bool // now
 
-	isBack bool // the key now has the state from just before the write that the plan repeats
+	comparison comparison
 }
+
+// comparison says whether keyWrite.isPlanned and isCurrent are known. Only those of a password may not be.
+type comparison int
+
+const (
+	compared    comparison = iota
+	leftToApply            // the caller may only review
+	impossible             // the node is too old
+)
 
 // keyWrite is one version of a key.
 type keyWrite struct {
 	wire.ValueMeta
+	origin    origin
 	isPlanned bool // the plan gives the key this state
-	hasFailed bool // the node knows that its rollout was undone
-	isByOther bool // its author is not who applies the plan
+	isCurrent bool // the key has this state now
+	hasFailed bool // the node knows that its rollout was undone or aborted
 }
 
 // prefixPast has the facts about a prefix. The revision of an event is 0 if none is known.
 type prefixPast struct {
 	firstChange uint64
+	firstFenced uint64 // every plan has a token, so none was applied before this
 	firstMark   uint64
 	restore     uint64
-
-	pipeline author // see findPipeline
 }
 
 // judgeHotfix returns the verdict on a key, and the write that it is about. A plan reverts a hotfix if:
 //
-//  1. The key's last write is unmarked. A write that was undone or aborted is skipped, together with its undo.
-//  2. That write is newer than the prefix's oldest mark.
-//  3. The plan returns the key to a state that it has had since its last marked write, or to any kept state
-//     if it has none. Absence is a state.
+//  1. The key's last write is no deployment. See lastWrite for those that don't count.
+//  2. The plan returns the key to a state that it has had since its last deployment, or to any kept state if it has
+//     none. Absence is a state. For a password, every kept value counts, because any of them may have leaked.
+//
+// Without the whole past of a password, nobody can tell that the plan has a new one.
 func judgeHotfix(k keyPast, prefix prefixPast) (verdict, keyWrite) {
-	last, earlier, hasMark := k.splitAtLastWrite()
+	at := k.lastWrite()
 	switch {
-	case last == nil && k.isComplete:
+	case at == len(k.writes) && k.isComplete:
 		return noHotfix, keyWrite{}
-	case last == nil:
+	case at == len(k.writes):
 		return lacksHistory, k.writes[0]
-	case isMarked(last.RequestID):
-		return judgeMarked(k, last, prefix)
+	}
+	last := k.writes[at]
+	switch last.origin {
+	case byApplier, probablyByApplier:
+		return noHotfix, keyWrite{}
+	case byPipeline:
+		return k.judgePipeline(at, prefix)
 	}
 
-	isCut := !hasMark && !k.isComplete
-	wasAbsent := !hasMark && k.isComplete
-	returns := slices.ContainsFunc(earlier, func(w keyWrite) bool { return w.isPlanned })
-	if k.deletes && wasAbsent {
-		returns = true
+	earlier, hasDeployment := k.since(at, keyWrite.isDeployment)
+	setsPassword := k.isPassword && !k.deletes
+	if setsPassword {
+		earlier = k.writes[at+1:]
 	}
-
-	if prefix.firstMark == 0 || last.Revision < prefix.firstMark {
-		// The write may be an ordinary deployment from before the target, or its marks may be forgotten.
-		followsDeployment := last.Revision > prefix.firstChange
-		switch {
-		case returns && followsDeployment:
-			return precedesTargets, *last
-		case k.isPassword && followsDeployment: // its values are not read, so the plan may return to one
-			return changesPassword, *last
-		case isCut:
-			return lacksHistory, *last
-		}
+	// To delete keys is routine, unless somebody has added them beside the files.
+	isAddedLater := prefix.firstFenced != 0 && last.Revision > prefix.firstFenced
+	takesBackAdd := k.deletes && !hasDeployment && k.isComplete && isAddedLater
+	returns := takesBackAdd || hasPlanned(earlier)
+	switch {
+	case returns && setsPassword:
+		return revertsHotfix, last
+	case last.Revision <= prefix.restore: // the restore may have taken later deployments away
+		return precedesRestore, last
+	case returns:
+		return revertsHotfix, last
+	case setsPassword && (!k.isComplete || k.comparison == impossible):
+		return mayRevertPassword, last
+	case k.comparison == leftToApply:
+		return changesPassword, last
+	case !hasDeployment && !k.isComplete:
+		return lacksHistory, last
+	case last.origin == byOther, !isAddedLater:
 		return noHotfix, keyWrite{}
 	}
-	switch {
-	case last.Revision <= prefix.restore: // the restore may have taken the target's later writes away
-		return precedesRestore, *last
-	case k.isPassword:
-		return changesPassword, *last
-	case returns:
-		return revertsHotfix, *last
-	case isCut:
-		return lacksHistory, *last
-	}
-	return setsNewValue, *last
+	return setsNewValue, last
 }
 
-// splitAtLastWrite returns the newest write that is neither undone nor an undo, or nil. If that is unmarked, earlier
-// has the writes before it, down to the first marked one that was not undone. hasMark says that such a write is
-// kept. earlier includes the undone writes, because the file may still have their values.
-func (k keyPast) splitAtLastWrite() (last *keyWrite, earlier []keyWrite, hasMark bool) {
-	writes := k.writes
-	for beginsWithUndo(writes) {
-		writes = writes[2:]
+// judgePipeline is judgeHotfix for a last write of the usual pipeline. Whoever takes that back may be correcting it,
+// or may have an old checkout.
+func (k keyPast) judgePipeline(at int, prefix prefixPast) (verdict, keyWrite) {
+	last := k.writes[at]
+	earlier, hasOwn := k.since(at, keyWrite.isOwn)
+	takesBackAdd := k.deletes && !hasOwn && k.isComplete && last.Revision > prefix.firstChange
+	if takesBackAdd || hasPlanned(earlier) {
+		return revertsOtherAuthor, last
 	}
-	if len(writes) == 0 {
-		return nil, nil, false
-	}
-	end := 0
-	for end < len(writes) && !writes[end].isLastingMark() {
-		if beginsWithUndo(writes[end:]) {
-			end++
+	return noHotfix, keyWrite{}
+}
+
+func hasPlanned(writes []keyWrite) bool {
+	return slices.ContainsFunc(writes, func(w keyWrite) bool { return w.isPlanned })
+}
+
+// lastWrite returns the position of the newest write that counts, or len(k.writes). These don't:
+//
+//   - a write that was undone, and its undo
+//   - edits by hand that their author has taken back
+func (k keyPast) lastWrite() int {
+	at := 0
+	for at < len(k.writes) {
+		next := k.skipRetracted(at)
+		if beginsWithUndo(k.writes[at:]) {
+			next = at + 2
 		}
-		end++
+		if next == at {
+			break
+		}
+		at = next
 	}
-	return &writes[0], writes[1:min(end+1, len(writes))], end < len(writes)
+	return at
 }
 
-// isLastingMark reports whether a target has made the write, and its rollout has not failed. An abort leaves no
-// undo in a key that a hotfix has replaced.
-func (w keyWrite) isLastingMark() bool { return isMarked(w.RequestID) && !w.hasFailed }
+// skipRetracted looks at the edits that one author has made in a row, up to the write at a position. If they have
+// led back to an earlier state, it returns the position of the write that had it. Otherwise it returns at.
+func (k keyPast) skipRetracted(at int) int {
+	found, editor := at, k.writes[at].author()
+	for i := at; k.writes[i].isEditBy(editor); i++ {
+		if i+1 == len(k.writes) {
+			if k.isComplete && k.isAbsent {
+				return i + 1
+			}
+			break
+		}
+		if i > at && k.writes[i+1].isCurrent {
+			found = i + 1
+		}
+	}
+	return found
+}
+
+// since returns the writes before a position, down to the first for which isEnd is true, unless that has failed its
+// rollout. It includes the undone writes, because the files may still have their values.
+func (k keyPast) since(at int, isEnd func(keyWrite) bool) (earlier []keyWrite, hasEnd bool) {
+	for i := at + 1; i < len(k.writes); i++ {
+		if beginsWithUndo(k.writes[i:]) {
+			i++
+		} else if w := k.writes[i]; isEnd(w) && !w.hasFailed { // an abort leaves no undo in a key that a hotfix has replaced
+			return k.writes[at+1 : i+1], true
+		}
+	}
+	return k.writes[at+1:], false
+}
 
 // versionBeforeHotfix returns the version that ends a hotfix, or 0 if that takes a delete. It is the one that the
 // plan returns to, unless that has failed a rollout.
@@ -151,25 +206,12 @@ func (k keyPast) versionBeforeHotfix() uint64 {
 	return 0
 }
 
-// plannedIndex returns the position of the write that the plan repeats, or -1.
+// plannedIndex returns the position of the write from before the hotfix that the plan repeats, or -1.
 func (k keyPast) plannedIndex() int {
-	return slices.IndexFunc(k.writes, func(w keyWrite) bool { return w.isPlanned })
-}
-
-func beginsWithUndo(writes []keyWrite) bool {
-	return len(writes) >= 2 && isUndoOf(writes[1], writes[0])
-}
-
-// isUndoOf reports whether next is the undo or the abort of the rollout that has written w. A manual rollback is
-// neither, because it has a token of its own.
-func isUndoOf(w, next keyWrite) bool {
-	switch {
-	case w.Token == 0 || !history.HasRollbackReason(next.Reason):
-		return false
-	case next.Token == w.Token || next.Holder == rollouts.AbortHolder:
-		return true
+	for i := k.lastWrite() + 1; i < len(k.writes); i++ {
+		if k.writes[i].isPlanned {
+			return i
+		}
 	}
-	// This is left for the abort of a run that has continued a stuck rollout. The node also believes a reason
-	// that anybody can type.
-	return w.hasFailed && !rollouts.HasUndoMark(next.Holder, next.Reason)
+	return -1
 }

@@ -14,34 +14,47 @@ import (
 // value - is a delete, and a leading "..." stands for forgotten writes.
 func parsePast(writes, planned string) keyPast {
 	writes, isCut := strings.CutPrefix(writes, "...")
-	past := keyPast{isComplete: !isCut, deletes: planned == "-"}
+	_, current, _ := strings.Cut(writes[strings.LastIndex(writes, " ")+1:], "=")
+	past := keyPast{isComplete: !isCut, deletes: planned == "-", isAbsent: current == "-"}
 	for i, text := range strings.Fields(writes) {
 		how, value, _ := strings.Cut(text, "=")
 		n := uint64(i + 1)
-		w := keyWrite{ValueMeta: wire.ValueMeta{Version: n, Revision: 10 * n, Token: n + 1, RequestID: "1"}, isPlanned: value == planned}
+		w := keyWrite{ValueMeta: wire.ValueMeta{Version: n, Revision: 10 * n, Token: n + 1, RequestID: "1"}}
+		w.isPlanned, w.isCurrent = value == planned, value == current
+		endsRollout := func(why string) {
+			w.Reason = history.RollbackReason(1, why)
+			past.writes[i-1].hasFailed = true
+		}
 		switch how {
 		case "target":
-			w.RequestID += targetMark
+			w.origin = byApplier
 		case "other":
-			w.RequestID += targetMark
-			w.isByOther = true
+			w.origin = byOther
+		case "pipeline":
+			w.origin = byPipeline
 		case "aborted": // after a hotfix had replaced it
-			w.RequestID += targetMark
-			w.hasFailed = true
+			w.origin, w.hasFailed = byApplier, true
+		case "colleague":
+			w.Author = "colleague"
 		case "rollback":
-			w.Reason = history.RollbackReason(1, rollouts.UndoReason) // as somebody may type it
-			past.writes[i-1].hasFailed = true
+			endsRollout(rollouts.UndoReason) // as somebody may type it
 		case "undo":
-			w.Reason, w.Token = history.RollbackReason(1, rollouts.UndoReason), n
-		case "abort":
-			w.Reason, w.Token = history.RollbackReason(1, "slow"), n
-		case "abort-stuck":
-			w.Reason, w.Holder = history.RollbackReason(1, "slow"), rollouts.AbortHolder
-		case "abort-continued":
-			w.Reason = history.RollbackReason(1, "slow")
-			past.writes[i-1].hasFailed = true
-		case "put-in-job":
+			endsRollout(rollouts.UndoReason)
 			w.Token = n
+		case "script":
+			w.Reason, w.Token = history.RollbackReason(1, "slow"), n
+		case "abort":
+			endsRollout("slow")
+			w.Token = n
+		case "abort-stuck":
+			endsRollout("slow")
+			w.Holder = rollouts.AbortHolder
+		case "abort-in-our-words":
+			endsRollout(TakenOverReason)
+			w.Holder, w.RequestID = rollouts.AbortHolder, "1"+rollouts.AbortMark
+		case "take-over":
+			endsRollout(TakenOverReason)
+			w.RequestID += rollouts.TakeOverMark
 		}
 		past.writes = append(past.writes, w)
 	}
@@ -51,7 +64,7 @@ func parsePast(writes, planned string) keyPast {
 
 // If this fails, a merge reverts a hotfix, or an ordinary one is refused or warned of.
 func TestJudgeHotfix(t *testing.T) {
-	marked := prefixPast{firstChange: 1, firstMark: 1}
+	marked, byHandOnly := prefixPast{firstChange: 1, firstFenced: 1, firstMark: 1}, prefixPast{firstChange: 1}
 	for _, c := range []struct {
 		writes, planned string
 		prefix          prefixPast
@@ -63,7 +76,6 @@ func TestJudgeHotfix(t *testing.T) {
 		{"target=1 target=2", "1", marked, false, noHotfix, 0},
 		{"target=1 put=2 target=3", "1", marked, false, noHotfix, 0},
 		{"target=1 put=2", "1", marked, false, revertsHotfix, 20},
-		{"target=1 put-in-job=2", "1", marked, false, revertsHotfix, 20},
 		{"target=1 put=2 put=3", "1", marked, false, revertsHotfix, 30},
 		{"target=1 put=2 put=3", "2", marked, false, revertsHotfix, 30},
 		{"target=1 target=2 rollback=1", "2", marked, false, revertsHotfix, 30},
@@ -79,12 +91,11 @@ func TestJudgeHotfix(t *testing.T) {
 
 		// Undone writes hide no hotfix, and are none.
 		{"target=1 target=2 undo=1", "2", marked, false, noHotfix, 0},
-		{"target=1 target=2 abort=1", "2", marked, false, noHotfix, 0},
-		{"target=1 target=2 abort-stuck=1", "2", marked, false, noHotfix, 0},
-		{"target=1 target=2 abort-continued=1", "2", marked, false, noHotfix, 0},
+		{"target=1 target=2 script=1", "2", marked, false, noHotfix, 0},
+		{"target=1 target=2 take-over=1", "2", marked, false, noHotfix, 0},
 		{"target=1 undo=-", "1", marked, false, noHotfix, 0},
 		{"target=1 put=2 undo=1", "2", marked, false, noHotfix, 0},
-		{"target=1 put=2 target=1 undo=2 target=1 abort=2", "1", marked, false, revertsHotfix, 20},
+		{"target=1 put=2 target=1 undo=2 target=1 take-over=2", "1", marked, false, revertsHotfix, 20},
 		{"target=1 put=2 target=3 undo=2", "3", marked, false, setsNewValue, 20},
 		{"target=1 target=2 undo=1 put=3", "2", marked, false, revertsHotfix, 40},
 		{"target=1 put=2 target=3 undo=2 put=4", "1", marked, false, revertsHotfix, 50},
@@ -93,41 +104,86 @@ func TestJudgeHotfix(t *testing.T) {
 		{"target=1 aborted=2 put=3", "2", marked, false, revertsHotfix, 30},
 		{"aborted=1 put=2", "-", marked, false, revertsHotfix, 20},
 
-		// Another author has applied the target.
-		{"target=1 other=2", "1", marked, false, revertsOtherAuthor, 20},
-		{"target=1 other=2 other=3", "1", marked, false, revertsOtherAuthor, 30},
-		{"target=1 other=2 target=1 undo=2", "1", marked, false, revertsOtherAuthor, 20},
+		// An abort that somebody has asked for is a hotfix.
+		{"target=1 target=2 abort=1", "2", marked, false, revertsHotfix, 30},
+		{"target=1 target=2 abort-stuck=1", "2", marked, false, revertsHotfix, 30},
+		{"target=1 target=2 abort-in-our-words=1", "2", marked, false, revertsHotfix, 30},
+		{"target=1 abort=-", "1", marked, false, revertsHotfix, 20},
+		{"target=1 target=- abort=1", "-", marked, false, revertsHotfix, 30},
+		{"target=1 target=2 abort=1", "3", marked, false, setsNewValue, 30},
+		{"target=1 target=2 abort=1 put=3 put=1", "2", marked, false, revertsHotfix, 30},
+
+		// An edit that its author has taken back is none.
+		{"target=1 put=2 put=1", "2", marked, false, noHotfix, 0},
+		{"target=1 put=2 put=3 put=1 colleague=4 colleague=1", "3", marked, false, noHotfix, 0},
+		{"target=1 put=- put=1", "-", marked, false, noHotfix, 0},
+		{"put=1 put=-", "1", marked, false, noHotfix, 0},
+		{"target=1 put=2 put=3 put=2", "1", marked, false, revertsHotfix, 20},
+		{"target=1 colleague=2 put=1", "2", marked, false, revertsHotfix, 30},
+
+		// Another author has applied the files.
+		{"target=1 other=2", "1", marked, false, revertsHotfix, 20},
+		{"target=1 other=2 other=3", "1", marked, false, revertsHotfix, 30},
+		{"target=1 other=2 put=3", "1", marked, false, revertsHotfix, 30},
+		{"target=1 other=2 target=1 undo=2", "1", marked, false, revertsHotfix, 20},
 		{"target=1 other=2 undo=1", "2", marked, false, noHotfix, 0},
 		{"target=1 other=2", "3", marked, false, noHotfix, 0},
 		{"target=1 other=2", "-", marked, false, noHotfix, 0},
 		{"target=1 target=2 other=3", "1", marked, false, noHotfix, 0},
-		{"other=1", "-", marked, false, revertsOtherAuthor, 10},
-		{"other=1", "-", prefixPast{firstChange: 10}, false, noHotfix, 0},
-		{"target=1 other=2", "unread", marked, true, changesPassword, 20},
+		{"other=1", "-", marked, false, revertsHotfix, 10},
+		{"other=1", "-", prefixPast{firstChange: 10, firstFenced: 10}, false, noHotfix, 0},
+		{"pipeline=1 pipeline=2", "1", marked, false, revertsOtherAuthor, 20},
+		{"pipeline=1 pipeline=2", "3", marked, false, noHotfix, 0},
+		{"pipeline=1 put=2", "1", marked, false, revertsHotfix, 20},
+
+		// Passwords.
+		{"target=1 put=2", "1", marked, true, revertsHotfix, 20},
+		{"target=1 target=2 put=3", "1", marked, true, revertsHotfix, 30},
+		{"target=1 other=2", "1", marked, true, revertsHotfix, 20},
+		{"target=1 put=2", "3", marked, true, setsNewValue, 20},
+		{"target=1 target=2", "1", marked, true, noHotfix, 0},
+		{"... put=2", "3", marked, true, mayRevertPassword, 10},
+		{"... other=2", "3", marked, true, mayRevertPassword, 10},
+		{"... target=2", "3", marked, true, noHotfix, 0},
+		{"put=1", "2", byHandOnly, true, noHotfix, 0},
+
+		// Before the first plan.
+		{"put=1 put=2", "1", byHandOnly, false, revertsHotfix, 20},
+		{"put=1 put=2", "3", byHandOnly, false, noHotfix, 0},
+		{"put=1", "-", byHandOnly, false, noHotfix, 0},
 
 		// The limits.
-		{"target=1 put=2", "1", marked, true, changesPassword, 20},
-		{"target=1 target=2", "1", marked, true, noHotfix, 0},
-		{"put=1 put=2", "unread", prefixPast{firstChange: 10}, true, changesPassword, 20},
-		{"put=1 put=2", "unread", prefixPast{firstChange: 10, firstMark: 25}, true, changesPassword, 20},
-		{"put=1", "unread", prefixPast{firstChange: 10}, true, noHotfix, 0},
 		{"... put=2 put=3", "1", marked, false, lacksHistory, 20},
 		{"... put=2 put=3", "-", marked, false, lacksHistory, 20},
 		{"... put=2 put=3", "2", marked, false, revertsHotfix, 20},
 		{"... target=1 put=2", "3", marked, false, setsNewValue, 20},
 		{"... target=1 undo=2", "1", marked, false, lacksHistory, 20},
-		{"... put=2", "1", prefixPast{firstChange: 10}, false, lacksHistory, 10},
-		{"target=1 put=2", "1", prefixPast{firstMark: 10, restore: 25}, false, precedesRestore, 20},
-		{"target=1 put=2", "1", prefixPast{firstMark: 10, restore: 15}, false, revertsHotfix, 20},
-		{"put=1 put=2", "1", prefixPast{firstChange: 10}, false, precedesTargets, 20},
-		{"put=1 put=2", "1", prefixPast{firstChange: 10, firstMark: 25}, false, precedesTargets, 20},
-		{"put=1 put=2", "3", prefixPast{firstChange: 10, firstMark: 25}, false, noHotfix, 0},
-		{"put=1", "-", prefixPast{firstChange: 10, firstMark: 25}, false, noHotfix, 0},
+		{"target=1 put=2", "1", prefixPast{firstFenced: 10, restore: 25}, false, precedesRestore, 20},
+		{"target=1 put=2", "1", prefixPast{firstFenced: 10, restore: 15}, false, revertsHotfix, 20},
 	} {
 		past := parsePast(c.writes, c.planned)
 		past.isPassword = c.isPassword
 		if got, write := judgeHotfix(past, c.prefix); got != c.want || write.Revision != c.revision {
 			t.Errorf("%q and then %s, with %+v: got %q of revision %d, want %q of %d", c.writes, c.planned, c.prefix, got, write.Revision, c.want, c.revision)
+		}
+	}
+}
+
+// If this fails, an undo by the leader or by a take-over of 0.11.0 blocks merges. Stored data has these texts.
+func TestStoredUndosAreNoHotfixes(t *testing.T) {
+	for _, why := range []string{
+		"a new change has taken it over",
+		"its pipeline was stopped, or its check has failed",
+		"its pipeline has lost the lock",
+		"a consumer has failed with the change",
+		"a stage can't succeed",
+		"the consumers that had the change have stopped",
+		"no process of a service has stayed up for the bake",
+		"the consumers have made no progress within the timeout",
+	} {
+		undo := wire.ValueMeta{Token: 2, Holder: "rollout abort", Reason: "rollback to revision 7: " + why}
+		if !isUndoOf(keyWrite{ValueMeta: wire.ValueMeta{Token: 1}}, keyWrite{ValueMeta: undo}) {
+			t.Errorf("%q counts as a hotfix", why)
 		}
 	}
 }

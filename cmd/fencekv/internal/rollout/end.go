@@ -14,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/calltrace"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
 	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 	"github.com/fencekv/fencekv/internal/text/jsonerror"
@@ -28,6 +29,9 @@ func abortCommand(a *cli.App) *cobra.Command {
 		Long: `Stop a running or stuck rollout, and write the old values back in one
 transaction. The pipeline loses its lock, so its late writes are refused. It
 says who has aborted the rollout, and exits with 9.
+
+An abort is a hotfix: apply refuses the aborted values until you revert them in
+the files, or pass --replace-hotfix.
 
 This needs the rights read,write,lock,admin,rollout on the prefix.`,
 		Example:           "  fencekv rollout abort app/web/ --reason 'errors at the checkout'",
@@ -99,7 +103,7 @@ func abort(ctx context.Context, a *cli.App, c *cli.Caller, prefix, reason string
 		return err
 	}
 	r := s.Rollout
-	_, err = cli.Call(ctx, c, func(ctx context.Context) (*client.Committed, error) {
+	_, err = cli.Call(calltrace.WithIDSuffix(ctx, rollouts.AbortMark), c, func(ctx context.Context) (*client.Committed, error) {
 		return c.AbortRollout(ctx, prefix, wire.EndRollout{Token: r.Token, Holder: cli.DefaultHolder(a)}, client.Reason(reason))
 	})
 	if client.CodeOf(err) == wire.CodeCompacted && trees.IsUnderWay(r) {

@@ -28,9 +28,6 @@ import (
 // TakeOverFlag is no setting of a target, because it says what a job may do to the rollouts of others.
 const TakeOverFlag = "take-over"
 
-// takenOverReason is for the history of the keys.
-const takenOverReason = "a new change has taken it over"
-
 // abortWait is how long an abort waits for the lock. Another apply may hold that while it looks at the rollout.
 const abortWait = 5 * time.Second
 
@@ -128,7 +125,7 @@ func (s *setup) takeOver(ctx context.Context, before *wire.RolloutStatus, plan *
 	abortID := plan.AbortID(stuck.Token)
 	s.app.Host.OutliveReaders()                                                     // the change must follow the abort
 	checkRun := func() error { return f.Run.Check(ctx, s.app, s.client, s.prefix) } // a newer run may have had the lock
-	if err := s.abort(ctx, stuck.Token, takenOverReason, abortID, checkRun); err != nil {
+	if err := s.abort(ctx, stuck.Token, plans.TakenOverReason, abortID, checkRun); err != nil {
 		return err
 	}
 	if f.HasNotes(s.app) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -40,7 +41,7 @@ func describeWinner(latest *wire.Rollout, token uint64, rollout string) string {
 		return fmt.Sprintf(takenOver, rollout, term.Printable(latest.Holder))
 	case latest.EndedByNode && latest.Phase == wire.PhaseRolledBack:
 		return fmt.Sprintf("%s has undone %s meanwhile", term.Printable(latest.EndedBy), rollout)
-	case latest.Failure == takenOverReason, latest.Failure == steering.Refused.Reason():
+	case latest.Failure == plans.TakenOverReason, latest.Failure == steering.Refused.Reason():
 		return fmt.Sprintf(takenOver, rollout, term.Printable(latest.EndedBy))
 	case latest.Phase == wire.PhaseRolledBack:
 		return fmt.Sprintf("%s has aborted %s meanwhile", term.Printable(cmp.Or(latest.EndedBy, "somebody")), rollout)

@@ -27,7 +27,8 @@ export async function offerEnding({ client, signal, post }, { rollout, change },
   const diff = previous > 0 && await preview().catch(errorNotice);
   if (!mayOpenDialog(signal)) return;
 
-  const request = { body: { token, holder: "console" }, requestId: randomId(), reason: "" };
+  const requestId = abort ? `${randomId()}-abort` : randomId(); // plans take that for a hotfix
+  const request = { body: { token, holder: "console" }, requestId, reason: "" };
   const done = previous > 0 ? ENDINGS[action].done : ENDINGS.accept.done;
   let sent; // a promise, because the dialog can be closed while the request is on its way
   const send = (inDoubt) =>
