@@ -76,7 +76,7 @@ func (f *globalFlags) Suggest(command string, args ...string) string {
 	}
 	line := ""
 	for _, flag := range connectionFlags(f.running) {
-		line += " --" + flag.Name + " " + shell.Word(flag.Value.String())
+		line += " --" + flag.Name + " " + shell.Word(typedValue(flag))
 	}
 	return strings.TrimSpace("fencekv " + command + line + separator + " " + strings.Join(words, " "))
 }
@@ -95,9 +95,17 @@ func advise(running *cobra.Command, format string, args []any) string {
 		flags = append(flags, running.Flag("data"))
 	}
 	for _, flag := range flags {
-		format, args = format+" --"+flag.Name+" %s", append(args, flag.Value.String())
+		format, args = format+" --"+flag.Name+" %s", append(args, typedValue(flag))
 	}
 	return shell.Command(format, args...)
+}
+
+// typedValue returns the value of a flag as it was before CheckEmptyFlags.
+func typedValue(flag *pflag.Flag) string {
+	if flag.Value.String() == "" && Without(flag) != "" {
+		return None
+	}
+	return flag.Value.String()
 }
 
 // connectionFlags returns the flags on the command line that choose the cluster and the credential.
