@@ -8,8 +8,9 @@
 #   and apply must get that signal to undo its change.
 # - Keep --unattended. The leader then finishes or undoes the rollout of a killed job, and a stuck
 #   rollout doesn't refuse the next merge. So a failed job can have a live change.
-# - --run stops the rerun of an old commit, unless that is from before you added the flag. A new or
-#   renamed workflow counts from 1, so add --force-run for its first run.
+# - --run stops the rerun of an old commit, unless that is from before you added the flag. Its number
+#   counts the commits, which needs the history. If the store has a higher one from another counter,
+#   add a constant. Never commit --force-run, because a rerun of that commit would go backwards.
 # - trailers.sh lets a commit message ask for --replace-hotfix or --accept-file. It needs the history.
 # - Keep queue: max. Without it, a push cancels the run that waits, and that run's trailers are lost.
 #   Up to 100 runs then wait, so approve or reject each release.
@@ -22,7 +23,6 @@ concurrency:
   queue: max
 env:
   MESSAGE: ${{ github.event.head_commit.message }}
-  RUN_NUMBER: ${{ github.run_number }}
   BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
 jobs:
   review:
@@ -41,12 +41,17 @@ jobs:
     if: github.event_name == 'push'
     runs-on: self-hosted
     environment: staging
+    outputs:
+      number: ${{ steps.commit.outputs.number }}
     steps:
       - uses: actions/checkout@v4
         with: {fetch-depth: 0}
+      - id: commit
+        run: echo "number=$(git rev-list --count HEAD)" >>"$GITHUB_OUTPUT"
       - run: exec ./trailers.sh fencekv apply staging.target.yaml --yes --unattended --run "$RUN_NUMBER" --reason "$MESSAGE"
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_STAGE }}
+          RUN_NUMBER: ${{ steps.commit.outputs.number }}
       - run: ./trailers.sh fencekv diff prod.target.yaml --unattended --out prod.plan
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_STAGE }}
@@ -62,3 +67,4 @@ jobs:
       - run: exec fencekv apply prod.plan --unattended --run "$RUN_NUMBER" --reason "$MESSAGE"
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_RELEASE }}
+          RUN_NUMBER: ${{ needs.stage.outputs.number }}
