@@ -37,11 +37,11 @@ var aliases = map[string][]string{
 	"delete": {"del", "rm"}, "remove": {"rm", "del", "delete"},
 }
 
-const FirstSteps = `  fencekv dev                     # run a cluster; go on in a second terminal
-  fencekv acquire jobs/a          # take a lock; its --help shows a late write
-  fencekv decisions --late        # find the writes that were refused
-  fencekv put app/web/rps 100     # change a setting
-  fencekv rollback app/web/rps    # go back to its previous value`
+const FirstSteps = `  fencekv dev                      # run a cluster; go on in a second terminal
+  fencekv apply web.yaml app/web/  # roll out the settings in a file
+  fencekv rollback app/web/        # take the last change back
+  fencekv acquire jobs/a           # take a lock; its --help shows a late write
+  fencekv decisions --late         # find the writes that were refused`
 
 const exitCodes = `  0        done
   1        wrong usage, or a problem on this machine
