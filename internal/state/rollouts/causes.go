@@ -52,7 +52,7 @@ func (f *Fleet) findCauses(rows []*row) []*cause {
 	causes := causeList{by: map[any]*cause{}}
 	for _, certain := range []bool{true, false} { // a certain cause also explains those who can't tell
 		for _, x := range failures {
-			found := f.examine(x)
+			found := f.explain(x)
 			if certain != (found.doubt == "") {
 				continue
 			}

@@ -94,6 +94,9 @@ func (f *Fleet) addUnproven(c *cause) {
 		}
 		done[id] = true
 		for _, suspect := range f.findUnproven(x) {
+			if f.hasWorked(s, suspect) {
+				continue
+			}
 			c.suspects[suspect.key] = suspect
 			if x.began.has(suspect.value.Revision) {
 				c.NoUndo = whyLateSickness

@@ -57,6 +57,7 @@ type service struct {
 	survived          map[time.Duration]version // results of Fleet.survived
 	everHealthy       []version                 // result of Fleet.everHealthy
 	proven            *version                  // result of Fleet.provenFor
+	worked            []version                 // result of Fleet.workedFor
 	failsSinceRestore func() bool               // see Fleet.failsSinceRestore; nil until all failures are collected
 }
 
