@@ -3844,6 +3844,7 @@ components:
         refusal: {$ref: '#/components/schemas/Consumer'}
         untested: {$ref: '#/components/schemas/Untested'}
         cures: {type: boolean, description: As in the status of the prefix.}
+        failingChecks: {$ref: '#/components/schemas/FailingChecks'}
         heldBack: {$ref: '#/components/schemas/HeldBack'}
         canaries:
           type: array
@@ -3918,7 +3919,20 @@ components:
       properties:
         consumers: {type: integer, format: int64}
         name: {type: string, description: Of the first.}
-        checkFailure: {type: string, description: "Of that one, if you may read it."}
+        checkFailure: {type: string, description: "Of that one, or `(hidden)` if you may not read it."}
+        hiddenIn: {type: string, description: The right `read` on this prefix shows a hidden `checkFailure`.}
+
+    FailingChecks:
+      type: object
+      description: >-
+        The consumers that are trying the newest keys, and have failed a health check with them.
+        They are not sick yet, and may only be warming up.
+      required: [consumers, name]
+      properties:
+        consumers: {type: integer, format: int64}
+        name: {type: string, description: Of the first.}
+        checkFailure: {type: string, description: "Of that one, or `(hidden)` if you may not read it."}
+        hiddenIn: {type: string, description: The right `read` on this prefix shows a hidden `checkFailure`.}
 
     LatestChange:
       type: object
@@ -3978,6 +3992,7 @@ components:
         first: {$ref: '#/components/schemas/Consumer'}
         undo: {type: array, items: {$ref: '#/components/schemas/Undo'}, description: All are needed.}
         rollout: {$ref: '#/components/schemas/RolloutRef'}
+        hidden: {type: boolean, description: "You may not read all suspects. `found` is then false, even if the node knows the cause."}
         partial: {type: boolean, description: "More consumers fail, whose prefixes you may not read."}
         noUndo: {type: string, description: "Why no rollback is advised, as a clause for people."}
 
@@ -4022,6 +4037,7 @@ components:
         changes: {type: integer, format: int64}
         reason: {type: string}
         failure: {type: string, description: Why it was rolled back.}
+        hiddenIn: {type: string, description: Its `failure` is left out. The right `read` on this prefix shows it.}
         at: {type: string, format: date-time}
         endedBy: {type: string, description: Who has aborted or accepted it.}
         recorded: {type: integer, format: int64, description: Revision at which the phase was recorded.}
@@ -4262,6 +4278,7 @@ components:
               description: >-
                 The change is to blame for `flapping`. Held-back consumers of the same service pass
                 their health checks, and none has been flapping or sick during the rollout.
+            failingChecks: {$ref: '#/components/schemas/FailingChecks'}
             heldBack: {$ref: '#/components/schemas/HeldBack'}
             canaries:
               type: array
@@ -4319,7 +4336,16 @@ components:
             crashes: {type: integer, format: int64, description: "In a row, if it has refused or is lost."}
             restarted: {type: boolean, description: Another process runs in place of the one that has failed.}
             unrelated: {type: boolean, description: "It has failed, and the unfinished rollout of the prefix is not to blame."}
-            partial: {type: boolean, description: "You may not read its reason, or some of its prefixes."}
+            partial:
+              type: boolean
+              description: >-
+                You may not read its reason, or some of its prefixes. In the second case `tried` is
+                left out, and so are the held changes of those prefixes.
+            hiddenIn:
+              type: string
+              description: >-
+                Its `reason` is left out, or its `checkFailure` is `(hidden)`. The right `read` on
+                this prefix shows them.
 
     ConsumerReport:
       type: object

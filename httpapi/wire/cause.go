@@ -8,6 +8,9 @@ type Cause struct {
 	Prefix   string          `json:"prefix"`             // of the first suspect if Found, otherwise one that First follows
 	Suspects []SuspectChange `json:"suspects,omitempty"` // the oldest ten
 
+	// Hidden says that the caller may not read all suspects. Found is then false, even if the node knows the cause.
+	Hidden bool `json:"hidden,omitempty"`
+
 	Consumers int64    `json:"consumers"`         // how many fail for this cause
 	Crashed   int64    `json:"crashed,omitempty"` // of those; they may have been restarted
 	Sick      int64    `json:"sick,omitempty"`    // of the consumers: they fail their health check

@@ -48,6 +48,9 @@ const (
 	RolloutUnwatched = "unwatched" // no consumer reports
 )
 
+// Hidden replaces a CheckFailure that the caller may not read.
+const Hidden = "(hidden)"
+
 // ConsumerReport is what a consumer says about itself, in a key that ends with its lease.
 type ConsumerReport struct {
 	Name     string   `json:"name"`
@@ -94,6 +97,9 @@ type Consumer struct {
 	Restarted bool  `json:"restarted,omitempty"` // another process runs in place of the one that has failed
 	Unrelated bool  `json:"unrelated,omitempty"` // it has failed, and the unfinished rollout of the prefix is not to blame
 	Partial   bool  `json:"partial,omitempty"`   // the caller may not read its reason, or some of its prefixes
+
+	// HiddenIn is set if its Reason or CheckFailure is hidden. The right read on this prefix shows them.
+	HiddenIn string `json:"hiddenIn,omitempty"`
 }
 
 // UnseenConsumer follows a prefix, and lacks the right to report. The node that responds has refused its report in
@@ -141,7 +147,17 @@ type Untested struct {
 type Flapping struct {
 	Consumers    int64  `json:"consumers"`
 	Name         string `json:"name"`                   // of the first
-	CheckFailure string `json:"checkFailure,omitempty"` // of that one; empty if the caller may not read it
+	CheckFailure string `json:"checkFailure,omitempty"` // of that one; it may be Hidden
+	HiddenIn     string `json:"hiddenIn,omitempty"`     // as in Consumer
+}
+
+// FailingChecks counts the consumers that are trying the newest keys, and have failed a health check with them. They
+// are not sick yet, and may only be warming up.
+type FailingChecks struct {
+	Consumers    int64  `json:"consumers"`
+	Name         string `json:"name"`                   // of the first
+	CheckFailure string `json:"checkFailure,omitempty"` // of that one; it may be Hidden
+	HiddenIn     string `json:"hiddenIn,omitempty"`     // as in Consumer
 }
 
 // SickService is a service in which consumers fail their health check, and none passes it.
@@ -164,6 +180,8 @@ type Rollout struct {
 	Reason   string `json:"reason,omitempty"`
 	Failure  string `json:"failure,omitempty"` // why it was rolled back
 	At       string `json:"at"`                // when the pipeline last recorded a phase
+
+	HiddenIn string `json:"hiddenIn,omitempty"` // is set if Failure is hidden, as in Consumer
 
 	EndedBy  string `json:"endedBy,omitempty"`  // who has aborted or accepted it
 	Recorded uint64 `json:"recorded,omitempty"` // revision at which the phase was recorded
@@ -227,6 +245,8 @@ type FollowedTree struct {
 	HeldBack *HeldBack `json:"heldBack,omitempty"`
 	Canaries []Canary  `json:"canaries,omitempty"`
 
+	FailingChecks *FailingChecks `json:"failingChecks,omitempty"`
+
 	ContinuedBy string `json:"continuedBy,omitempty"` // as in its Rollout
 }
 
@@ -259,6 +279,8 @@ type RolloutStatus struct {
 	// FlapsAlone says that the change is to blame for Flapping. Held-back consumers of the same service pass their
 	// health checks, and none has been flapping or sick during the rollout.
 	FlapsAlone bool `json:"flapsAlone,omitempty"`
+
+	FailingChecks *FailingChecks `json:"failingChecks,omitempty"` // nil if there are none
 
 	HeldBy string         `json:"heldBy,omitempty"` // prefix of a rollout here, above or below, that has stages left to open
 	Stages *StageProgress `json:"stages,omitempty"` // only with ?stages=true

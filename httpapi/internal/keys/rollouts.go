@@ -88,9 +88,6 @@ func (h *Handlers) ListRollouts(w http.ResponseWriter, c *call.Call) error {
 	mayRead := func(key string) bool { return state.Allows(c.Who, fsm.RightRead, key) }
 	var stuck, others []*wire.Rollout
 	for r := range rollouts.All(state, h.Access.Clock.Now(), mayRead) {
-		if !mayRead(rollouts.RecordKey(r.Prefix)) {
-			r.Failure = ""
-		}
 		if r.Phase == wire.PhaseStuck {
 			stuck = append(stuck, r)
 		} else {

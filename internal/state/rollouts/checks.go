@@ -31,6 +31,16 @@ func findSickServices(all []judged) (found []wire.SickService) {
 	return firstOf(found, maxNamed)
 }
 
+// findFailingChecks returns the rows for wire.FailingChecks.
+func findFailingChecks(rows []*row) (failing []*row) {
+	for _, r := range rows {
+		if r.state == wire.ConsumerTrying && r.process.CheckFailure != "" {
+			failing = append(failing, r)
+		}
+	}
+	return failing
+}
+
 // countAwaiting returns wire.StageProgress.AwaitCorrection.
 func (sc *scope) countAwaiting(consumers []judged, cohorts []*cohort) (n int64) {
 	failing, works := map[*service][]judged{}, map[*service]bool{}

@@ -8,7 +8,7 @@ import (
 )
 
 // viewer reports whether the caller may read a key. The judgement is the same for all. This file takes
-// away from it, and leaves a mark where it does.
+// away from it, and leaves a mark where it does. What remains must not lead to another conclusion.
 type viewer func(key string) bool
 
 // mayReadAll needs the right on the folder of a prefix without a final slash, because a grant with that text
@@ -18,9 +18,17 @@ func (mayRead viewer) mayReadAll(prefix string) bool {
 }
 
 func (mayRead viewer) hideInRollout(r *wire.Rollout) {
-	if r != nil && !mayRead(RecordKey(r.Prefix)) {
-		r.Failure = ""
+	if r != nil && r.Failure != "" && !mayRead(RecordKey(r.Prefix)) {
+		r.Failure, r.HiddenIn = "", mayRead.reportsOf(r.Prefix)
 	}
+}
+
+// reportsOf returns a prefix that covers the reports and the record of a tree. It doesn't name a hidden tree.
+func (mayRead viewer) reportsOf(tree string) string {
+	if !isPrintablePrefix(tree) || !mayRead.mayReadAll(tree) {
+		return wire.RolloutPrefix
+	}
+	return wire.RolloutPrefix + tree
 }
 
 // hideInRow keeps the held changes of the prefixes that the viewer may read. Without those, a consumer would seem
@@ -28,7 +36,10 @@ func (mayRead viewer) hideInRollout(r *wire.Rollout) {
 func (mayRead viewer) hideInRow(r *row) wire.Consumer {
 	c, p := r.describe(), r.process
 	if c.Reason+c.CheckFailure != "" && !mayRead(p.entry.Key) {
-		c.Reason, c.CheckFailure, c.Partial = "", "", true
+		c.Reason, c.HiddenIn, c.Partial = "", mayRead.reportsOf(p.home), true
+		if c.CheckFailure != "" { // only this field says that a check has failed
+			c.CheckFailure = wire.Hidden
+		}
 	}
 	isHidden := func(layer string) bool { return !mayRead.mayReadAll(layer) }
 	if !slices.ContainsFunc(p.layers, isHidden) {
@@ -37,7 +48,8 @@ func (mayRead viewer) hideInRow(r *row) wire.Consumer {
 	visible := append(slices.DeleteFunc(slices.Clone(p.layers), isHidden), r.scope.prefix)
 	keep := func(changes []uint64) []uint64 {
 		return slices.DeleteFunc(slices.Clone(changes), func(change uint64) bool {
-			return !slices.ContainsFunc(visible, func(layer string) bool { return r.scope.past.isChangeOf(layer, change) })
+			hasIt := func(layer string) bool { return r.scope.past.isChangeOf(layer, change) }
+			return slices.ContainsFunc(p.layers, hasIt) && !slices.ContainsFunc(visible, hasIt)
 		})
 	}
 	c.Held, c.RunningHeld = keep(p.version().held), keep(p.lastHealthy().held)
@@ -45,13 +57,13 @@ func (mayRead viewer) hideInRow(r *row) wire.Consumer {
 	return c
 }
 
-// hideInFlapping returns nil if there are no rows.
-func (mayRead viewer) hideInFlapping(rows []*row) *wire.Flapping {
+// hideInChecks sums up rows whose health checks have failed. It returns nil if there are none.
+func (mayRead viewer) hideInChecks(rows []*row) *wire.FailingChecks {
 	if len(rows) == 0 {
 		return nil
 	}
 	first := mayRead.hideInRow(slices.MinFunc(rows, compareRows))
-	return &wire.Flapping{Consumers: int64(len(rows)), Name: first.Name, CheckFailure: first.CheckFailure}
+	return &wire.FailingChecks{Consumers: int64(len(rows)), Name: first.Name, CheckFailure: first.CheckFailure, HiddenIn: first.HiddenIn}
 }
 
 // hideInCauses shows a cause whole if the viewer may read all its suspects. Other layers of its consumers don't matter.
@@ -71,7 +83,7 @@ func (mayRead viewer) hideInCauses(causes []*cause) (shown []wire.Cause) {
 		if len(suspects) < len(c.suspects) {
 			w = wire.Cause{
 				Prefix: c.rows[0].scope.prefix, Suspects: firstOf(changesOf(suspects, false), maxSuspects),
-				Consumers: w.Consumers, Crashed: w.Crashed, Sick: w.Sick, First: w.First, NoUndo: whyHidden,
+				Consumers: w.Consumers, Crashed: w.Crashed, Sick: w.Sick, First: w.First, NoUndo: whyHidden, Hidden: true,
 			}
 		}
 		w.Partial = w.Consumers < int64(len(c.rows)+len(c.others))

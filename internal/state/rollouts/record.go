@@ -47,14 +47,16 @@ func PipelineLock(prefix string, token uint64) string {
 	return wire.RolloutPrefix + prefix + "@pipelines/" + wire.FormatNumber(token)
 }
 
-// All yields the latest rollout of each prefix for which wanted is true.
-func All(s *fsm.State, now time.Time, wanted func(prefix string) bool) iter.Seq[*wire.Rollout] {
+// All yields the latest rollout of each prefix that mayRead allows.
+func All(s *fsm.State, now time.Time, mayRead func(key string) bool) iter.Seq[*wire.Rollout] {
 	return func(yield func(*wire.Rollout) bool) {
 		for prefix := range recorded(s, "") {
-			if !wanted(prefix) {
+			if !mayRead(prefix) {
 				continue
 			}
-			if r := describeLatest(s, prefix, now); r != nil && !yield(r) {
+			r := describeLatest(s, prefix, now)
+			viewer(mayRead).hideInRollout(r)
+			if r != nil && !yield(r) {
 				return
 			}
 		}

@@ -37,7 +37,8 @@ func (sc *scope) status(all []judged, v viewer, limit int) *wire.RolloutStatus {
 	v.hideInRollout(status.Rollout)
 	status.Causes = v.hideInCauses(causes)
 	flapping, isAlone := sc.findFlapping(rows)
-	status.Flapping, status.FlapsAlone = v.hideInFlapping(flapping), isAlone
+	status.Flapping, status.FlapsAlone = (*wire.Flapping)(v.hideInChecks(flapping)), isAlone
+	status.FailingChecks = v.hideInChecks(findFailingChecks(rows))
 	rows = worstOf(rows, limit)
 	status.Consumers = make([]wire.Consumer, len(rows))
 	for i, r := range rows {

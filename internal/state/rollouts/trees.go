@@ -45,7 +45,7 @@ func Trees(s *fsm.State, now time.Time, mayRead func(key string) bool) ([]wire.F
 		status := sc.summarize(judged, rows)
 		tree := wire.FollowedTree{
 			Prefix: prefix, State: changeState(status), Revision: status.Revision, Counts: status.Counts, Change: status.Change,
-			Untested: status.Untested, Cures: status.Cures, HeldBack: status.HeldBack,
+			Untested: status.Untested, Cures: status.Cures, HeldBack: status.HeldBack, FailingChecks: v.hideInChecks(findFailingChecks(rows)),
 		}
 		if status.Rollout != nil {
 			tree.ContinuedBy = status.Rollout.ContinuedBy

@@ -138,7 +138,7 @@ func (d *decision) isDriver(r *wire.Rollout) bool {
 // HasReportedFailure reports whether a consumer says that it fails, and the rollout is to blame.
 func HasReportedFailure(s *wire.RolloutStatus) bool {
 	return slices.ContainsFunc(s.Consumers, func(c wire.Consumer) bool {
-		hasSaidWhy := c.State == wire.ConsumerLost && c.Reason != ""
+		hasSaidWhy := c.State == wire.ConsumerLost && (c.Reason != "" || c.HiddenIn != "")
 		return !c.Unrelated && (c.State == wire.ConsumerRefused || hasSaidWhy)
 	})
 }

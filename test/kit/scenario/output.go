@@ -18,7 +18,7 @@ import (
 var unprinted = []string{
 	"At", "Author", "Holder", "Token", "Recorded", "Previous", "Changes", "Sizes", "Through", "Services",
 	"StartedMs", "Prefixes", "Failed", "Tried", "Running", "RunningHeld", "ConsumerReport.Stages", "Survivors.Service",
-	"HasCheck", "Audience", "Processes", "SickServices", "HeldBack", "Why",
+	"HasCheck", "Audience", "Processes", "SickServices", "HeldBack", "Why", "FailingChecks", "HiddenIn", "Cause.Hidden",
 }
 
 func (w *world) print(words ...string) {

@@ -208,8 +208,8 @@ func summarySheet(s *wire.RolloutStatus) term.Sheet {
 			rows = append(rows, []string{"suspect", trees.DescribeSuspect(c)})
 		}
 	}
-	if slices.ContainsFunc(s.Consumers, func(c wire.Consumer) bool { return c.Partial }) {
-		rows = append(rows, []string{"hidden", "reasons or other prefixes of consumers, which you may not read"})
+	for _, hidden := range describeHidden(s) {
+		rows = append(rows, []string{"hidden", hidden})
 	}
 	for _, r := range s.Overlapping {
 		rows = append(rows, []string{"other rollout", fmt.Sprintf("%s, revision %d of %s",
@@ -230,6 +230,34 @@ func summarySheet(s *wire.RolloutStatus) term.Sheet {
 		rows = append(rows, []string{"untested", u.Why + term.Mark(u.Over, ". That is over")})
 	}
 	return term.Sheet{Rows: rows}
+}
+
+// describeHidden says what the caller may not read, and which right shows it.
+func describeHidden(s *wire.RolloutStatus) (lines []string) {
+	var reports []string
+	hasOtherLayers := false
+	if r := s.Rollout; r != nil && r.HiddenIn != "" {
+		reports = append(reports, r.HiddenIn)
+	}
+	for _, c := range s.Consumers {
+		if c.HiddenIn != "" {
+			reports = append(reports, c.HiddenIn)
+		} else if c.Partial {
+			hasOtherLayers = true
+		}
+	}
+	if len(reports) > 0 {
+		// Of several prefixes, name the one above all.
+		prefix := reports[0]
+		if slices.Min(reports) != slices.Max(reports) {
+			prefix = wire.RolloutPrefix
+		}
+		lines = append(lines, "the reasons of failures, which need the right read on "+prefix)
+	}
+	if hasOtherLayers {
+		lines = append(lines, "other prefixes of consumers, which need the right read on each")
+	}
+	return lines
 }
 
 func describeConsumers(s *wire.RolloutStatus) string {

@@ -41,9 +41,12 @@ func AdviseCauses(ctx context.Context, caller *cli.Caller, causes []wire.Cause) 
 	for _, c := range causes {
 		who := term.Mark(c.Partial, "At least ") + term.CountOf(int(c.Consumers), "consumer")
 		fails := " fail" + term.Mark(c.Consumers == 1, "s")
-		if c.Found {
+		switch {
+		case c.Found:
 			lines = append(lines, who+fails+" since "+DescribeSuspect(c.Suspects[0]))
-		} else {
+		case c.Hidden:
+			lines = append(lines, who+" of "+term.Printable(c.Prefix)+fails+", and a suspect is hidden. The right read on all their prefixes shows it")
+		default:
 			lines = append(lines, who+" of "+term.Printable(c.Prefix)+fails+", and the cause is not known")
 		}
 		for _, u := range c.Undo {
@@ -92,6 +95,9 @@ func adviseEnding(ctx context.Context, caller *cli.Caller, s *wire.RolloutStatus
 		return "A consumer has failed three health checks with the change, and none without it has\n" + AdviseFailedStages(caller, s.Prefix, s.Rollout.Revision)
 	case len(s.Causes) == 0 && s.Cures:
 		return "A service has recovered with this change, and an undo may make it sick again\nTo keep it: " + EndCommand(caller, "accept", s.Prefix, s.Rollout.Revision)
+	case len(s.Causes) == 0 && s.FailingChecks != nil:
+		return term.Printable(s.FailingChecks.Name) + " has not passed its health check yet, so the change may be bad\n" +
+			AdviseStuck(caller, s.Prefix, s.Rollout.Revision)
 	case len(s.Causes) == 0:
 		return AdviseStuck(caller, s.Prefix, s.Rollout.Revision)
 	case slices.ContainsFunc(s.Causes, func(c wire.Cause) bool { return c.Found }):
