@@ -63,6 +63,7 @@ func TestEditTypes(t *testing.T) {
 	chooseType("boolean")
 	p.press("Review")
 	p.see("The type changes from string to boolean")
+	p.seeNo("the same")
 	save(`"a.io/tls":false`)
 
 	p.press("New key")
@@ -80,4 +81,34 @@ func TestEditTypes(t *testing.T) {
 	chooseType("boolean")
 	p.press("Review")
 	save(`"beta":false`)
+}
+
+// If this fails, somebody overwrites or overlooks a change of type, because the console calls both values the same.
+func TestChangeOfTypeIsShown(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t, 1).Nodes[0]
+	putKinds(t, n, "app/", [3]string{"port", "80", "number"})
+	p := open(t, n.URL+"/ui/#/keys?key=app/port")
+	shows := func(change string) {
+		t.Helper()
+		p.see("The type changes from "+change+".", "The text stays as it is.")
+		p.seeNo("the same")
+	}
+	p.press("Edit")
+	p.fill("[name=line]", "81")
+	putKinds(t, n, "app/", [3]string{"port", "80", "string"})
+	p.press("Review")
+	shows("number to string")
+	p.see("Their change", "The type changes from string to number.")
+	p.checkLooks("edit-type-conflict")
+	p.press("Discard")
+
+	p.click("[aria-label='Changes in v2']")
+	shows("number to string")
+	p.click("[aria-label='Roll back to v1']")
+	shows("string to number")
+	p.press("Cancel")
+	p.visit("#/keys?key=app/")
+	p.click(".folder-changes [aria-label^='Changes in']")
+	shows("number to string")
 }

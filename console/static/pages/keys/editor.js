@@ -11,7 +11,7 @@ import { Draft } from "./draft.js";
 import { authorOf, reasonOf, verdict } from "./parts.js";
 import { showResult } from "./result.js";
 import { ABSENT, diffView, maskedKeys, readVersion } from "./value.js";
-import { kindFor, typeWarning } from "./valuetype.js";
+import { afterWrite, kindFor, typeWarning } from "./valuetype.js";
 import { applyChange, entryOf, keyChange } from "./write.js";
 
 // Unsaved drafts, by user and key. They are only in memory, because they may have secrets.
@@ -248,9 +248,9 @@ function conflictView({ before, current, masked }) {
 
 function effectView({ seen, target, kind, masked, fenced, refusals }, conflict) {
   const title = conflict ? "Your change, which replaces theirs" : "Your change";
-  const warning = !masked && typeWarning(seen, target, kind);
+  const warning = !masked && typeWarning(target, kind);
   return [
-    diffCard(title, diffView(seen, target, masked)),
+    diffCard(title, diffView(seen, afterWrite(seen, target, kind), masked)),
     warning ? h("p", { class: "notice warn", role: "alert" }, warning) : undefined,
     verdict(refusals),
     fenced && refusals.length === 0 &&

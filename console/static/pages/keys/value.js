@@ -5,6 +5,7 @@ import { h } from "../../lib/dom.js";
 import { count } from "../../lib/format.js";
 import { diffLines, foldUnchanged, splitAtChange } from "./diff.js";
 import { hexOf, textOf } from "./text.js";
+import { typeChanges } from "./valuetype.js";
 
 const MAX_ROWS = 2000;
 const MAX_CHARACTERS = 100_000;
@@ -50,16 +51,16 @@ export function diffView(from, to, masked) {
   const [before, after] = [from, to].map(({ bytes, text }) => (binary ? hexOf(bytes) : text));
   const rows = foldUnchanged(diffLines(before, after));
   const deletes = [from, to].filter((version) => version.deleted);
-  const [oldType, newType] = [from, to].map((version) => version.contentType || "none");
+  const retyped = deletes.length === 0 ? typeChanges(from, to) : [];
+  const same = retyped.length === 0 ? "The values are the same." : "The text stays as it is.";
   const marksEnd = before !== "" && after !== "" && before.endsWith("\n") !== after.endsWith("\n");
   const lines = rows.slice(0, MAX_ROWS).map((row, i) => diffRow(row, partnerOf(rows, i), marksEnd));
   return [
     deletes.map(({ version }) =>
       version > 0 && note(`v${version} is a delete, so it has no value.`)),
-    deletes.length === 0 && oldType !== newType &&
-      note(`The content type changes from ${oldType} to ${newType}.`),
+    retyped.map((sentence) => note(h("strong", sentence))),
     deletes.length < 2 && before === after &&
-      note(deletes.length === 0 ? "The values are the same." : "The value is empty."),
+      note(deletes.length === 0 ? same : "The value is empty."),
     binary && note("A value is binary, so this compares bytes in hexadecimal."),
     before !== after && scroller("Changed lines", lines),
     rows.length > MAX_ROWS && note("These are only the first changes. Use fencekv diff for all."),

@@ -1,6 +1,6 @@
 // The type of an edited value. The store's rule is in internal/text/document/keep.go.
 
-import { typeOf } from "../layers/types.js";
+import { differsInStructure, typeOf } from "../layers/types.js";
 
 const CLOCK = String.raw`\d\d:\d\d:\d\d(\.\d+)?`;
 const DECIMAL = String.raw`[-+]?(0|[1-9](_?\d)*)(\.\d+)?([eE][-+]?\d+)?`;
@@ -40,10 +40,28 @@ export function kindFor(seen, target) {
   return staysGuess ? undefined : type + (seen.kind?.match(/\/.*/)?.[0] ?? "");
 }
 
+/** Returns the version that a write of `target` with `kind` stores in place of `seen`. */
+export function afterWrite(seen, target, kind) {
+  const keepsKind = !kind && !target.contentType && recordedType(seen);
+  return { ...target, kind: keepsKind ? seen.kind : kind };
+}
+
+/** Returns a sentence for each difference between two values that their texts don't show. */
+export function typeChanges(from, to) {
+  const [before, after] = [from, to].map(typeOfVersion);
+  const [oldContent, newContent] = [from, to].map(({ contentType }) => contentType || "none");
+  return [
+    before !== after && `The type changes from ${before} to ${after}.`,
+    oldContent !== newContent && `The content type changes from ${oldContent} to ${newContent}.`,
+    before === after && differsInStructure(from, to) &&
+      "The types inside the value change, or the way in which its name is split.",
+  ].filter(Boolean);
+}
+
 /** Says how the type of a write with `kind` may surprise, or returns "". */
-export function typeWarning(seen, target, kind) {
+export function typeWarning(target, kind) {
   if (target.deleted || target.text === null) return "";
-  const [before, after] = [seen, { ...target, kind }].map(typeOfVersion);
+  const after = typeOfVersion({ ...target, kind });
   const word = target.text.trim();
   if (after === "string" && /^(true|false)$/i.test(word)) {
     return "This is a string, which programs may take for true whatever it says. " +
@@ -54,9 +72,7 @@ export function typeWarning(seen, target, kind) {
       "For a number, go back and choose that type.";
   }
   if (after === "json" && !isJSON(target.text)) return "This is no JSON, so programs get a string.";
-  const mayKeep = !kind && !target.contentType && recordedType(seen); // the store decides that
-  if (seen.deleted || before === after || mayKeep) return "";
-  return `The type changes from ${before} to ${after}.`;
+  return "";
 }
 
 function typeOfVersion(version) {

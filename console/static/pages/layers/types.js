@@ -14,9 +14,13 @@ export function differenceOf(a, b) {
   if (typeOf(a) !== typeOf(b)) return sameValue ? "Type" : "Value and type";
   if (!sameValue) return "Value";
   if (a.contentType !== b.contentType) return "Content type";
-  // The rest of a kind has the types inside a list, and the slashes that are part of a name.
+  return differsInStructure(a, b) ? "Structure" : "";
+}
+
+/** The rest of a kind has the types inside a list, and the slashes that are part of a name. */
+export function differsInStructure(a, b) {
   const [restOfA, restOfB] = [a, b].map(({ kind }) => kind?.replace(/^[a-z]*\??/, ""));
-  return a.kind && b.kind && restOfA !== restOfB ? "Structure" : "";
+  return Boolean(a.kind && b.kind) && restOfA !== restOfB;
 }
 
 function guess(text) {
