@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
+	"encoding/pem"
 	"fmt"
 	"maps"
 	"net/http"
@@ -29,6 +30,7 @@ type Claims = map[string]any
 // Provider signs in its users with any password.
 type Provider struct {
 	URL      string
+	CA       string      // in PEM; only after StartTLS
 	Away     atomic.Bool // it responds with 503
 	Requests atomic.Int64
 
@@ -44,14 +46,28 @@ type Provider struct {
 // Start starts a provider that stops with the test. Without a secret, its client is public.
 func Start(t testing.TB, clientSecret string) *Provider {
 	t.Helper()
+	return start(t, clientSecret, httptest.NewServer)
+}
+
+// StartTLS is Start for a provider with a private CA.
+func StartTLS(t testing.TB, clientSecret string) *Provider {
+	t.Helper()
+	return start(t, clientSecret, httptest.NewTLSServer)
+}
+
+func start(t testing.TB, clientSecret string, newServer func(http.Handler) *httptest.Server) *Provider {
+	t.Helper()
 	public, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	p := &Provider{secret: clientSecret, public: public, key: key, users: map[string]Claims{}, codes: map[string]url.Values{}}
-	server := httptest.NewServer(http.HandlerFunc(p.serve))
+	server := newServer(http.HandlerFunc(p.serve))
 	t.Cleanup(server.Close)
 	p.URL = server.URL
+	if certificate := server.Certificate(); certificate != nil {
+		p.CA = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate.Raw}))
+	}
 	return p
 }
 
