@@ -145,6 +145,7 @@ func TestCompare(t *testing.T) {
 	p.visit("#/compare?left=cfg/big1/&right=cfg/big2/")
 	p.see("Both sides have the same keys, values and types")
 	commit(t, n.Client, "cfg/big2/", "", map[string]string{"k3999": "last"})
+	p.pollNow() // the page pauses for twenty times as long as its last read took
 	p.seeRows("k3999 | value-3999. string cfg/big1/ | last string cfg/big2/ | Value Lines")
 	p.visit("#/merged?prefix=cfg/big1/&prefix=cfg/big2/")
 	p.see("value-49.")

@@ -100,6 +100,7 @@ func TestOnlyCanariesFail(t *testing.T) {
 	p := open(t, node.url+"/ui/#/overview")
 	p.hurry()
 	p.see("If those with it still fail in 20 seconds, revert it. When the consumers work again", "No undo is advised")
+	p.seeNo("Accept")
 	p.checkLooks("overview-recovering")
 
 	node.status.Store(afterOutage(true))
@@ -144,7 +145,7 @@ func TestNodeContinuesRollout(t *testing.T) {
 
 	node.status.Store(unattended("n2"))
 	p.visit("#/keys?key=app/")
-	p.see("Continued by a node", "It will undo the change if that is bad")
+	p.see("Continuing", "It will undo the change if that is bad")
 	p.seeNo("Stuck")
 	p.checkLooks("rollout-continued")
 
@@ -154,6 +155,11 @@ func TestNodeContinuesRollout(t *testing.T) {
 	p.see("No node continues it, because its record is too old", "--take-over")
 	p.checkLooks("rollout-obstacle")
 
+	queued := unattended("")
+	queued.Rollout.WaitsForPlace = true
+	node.status.Store(queued)
+	p.see("It waits until the leader has finished one of the others")
+
 	for phase, want := range map[string]string{wire.PhaseDone: "was finished by node n2", wire.PhaseRolledBack: "was undone by node n2"} {
 		s := stuckInFirstStage()
 		s.State, s.Change.State, s.HeldBack = wire.RolloutHealthy, wire.RolloutHealthy, nil
@@ -162,5 +168,8 @@ func TestNodeContinuesRollout(t *testing.T) {
 		node.status.Store(s)
 		p.see(want)
 		p.checkLooks("rollout-node-" + phase)
+		p.visit("#/overview")
+		p.see("Nothing needs attention", "Ended in the last day", want+", because its pipeline was gone")
+		p.visit("#/keys?key=app/")
 	}
 }

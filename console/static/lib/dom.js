@@ -1,6 +1,7 @@
 // Builds and updates elements. Strings always become text, so stored data can't become markup.
 
 const handlers = new WeakMap(); // element -> names of its on… properties
+const usedUp = new WeakSet(); // the nodes from which render has updated older ones
 
 /**
  * Returns an element: h("a", { class: "mono", href, onclick }, "text", child, [more]).
@@ -19,6 +20,7 @@ export function svg(tag, ...content) {
  * Gives `parent` these children, but changes only what differs, so that focus, selection and
  * scrolling survive. Give rows a `data-key`. Old elements are kept in place of the new ones, so
  * handlers must use event.currentTarget, and elements that you keep belong outside of `parent`.
+ * It takes the new elements apart, so build them again for each call.
  */
 export function render(parent, ...children) {
   const unused = Map.groupBy(parent.childNodes, identity);
@@ -38,6 +40,8 @@ function identity(node) {
 }
 
 function update(old, next) {
+  if (usedUp.has(next)) reportError(new Error(`This was drawn twice: ${next.textContent}`));
+  usedUp.add(next);
   if (old.nodeType === Node.TEXT_NODE) {
     if (old.data !== next.data) old.data = next.data;
     return;

@@ -9,6 +9,9 @@ import { recentChanges } from "./overview/recent.js";
 
 const MAX_UNFOLDED = 8;
 
+// The headings of the findings that are no problems.
+const SECTIONS = { running: "Rolling out", ended: "Ended in the last day" };
+
 // How far a check got. Only "complete" allows the page to say that nothing is wrong.
 const PROGRESS = {
   pending: ["Checking…", ""],
@@ -53,17 +56,25 @@ export function mount(root, context) {
   }
 
   function draw() {
-    const withTone = (tone) => checks.flatMap((c) => c.findings).filter((f) => f.tone === tone);
-    const [problems, running] = [["danger", "warn"].flatMap(withTone), withTone("accent")];
+    const findings = checks.flatMap((check) => check.findings);
+    const problems = ["danger", "warn"].flatMap((tone) =>
+      findings.filter((finding) => isProblem(finding) && finding.tone === tone));
     const [title, tone] = verdict(problems, checks);
     render(view,
       h("section", { class: "card attention", "data-key": "attention" },
         h("h2", { class: `verdict padded ${tone}`, role: "status" }, title),
         findingList(problems),
         h("ul", { class: "checks", "data-key": "checks" }, checks.map(checkItem))),
-      running.length > 0 && h("section", { class: "card" },
-        h("h2", { class: "padded" }, "Rolling out"), findingList(running)));
+      Object.entries(SECTIONS).map(([section, heading]) => {
+        const own = findings.filter((finding) => finding.section === section);
+        return own.length > 0 && h("section", { class: "card", "data-key": section },
+          h("h2", { class: "padded" }, heading), findingList(own));
+      }));
   }
+}
+
+function isProblem({ section }) {
+  return !section;
 }
 
 function verdict(problems, checks) {
@@ -72,6 +83,10 @@ function verdict(problems, checks) {
     const several = `${count(problems.length)} things need attention`;
     return [problems.length > 1 ? several : "1 thing needs attention", problems[0].tone];
   }
+  const isInDoubt = ({ section, tone }) => section === "running" && tone === "warn";
+  if (checks.some(({ findings }) => findings.some(isInDoubt))) {
+    return ["A change has not passed its health check yet", "warn"];
+  }
   if (some("failed")) return ["Not everything could be checked", "warn"];
   if (some("pending")) return ["Checking…", ""];
   if (some("denied") || some("partial")) return ["No problem in the part that was checked", ""];
@@ -79,7 +94,7 @@ function verdict(problems, checks) {
 }
 
 function checkItem({ name, progress, findings, text, at }) {
-  const problems = findings.filter(({ tone }) => tone !== "accent");
+  const problems = findings.filter(isProblem);
   const tone = problems.some((problem) => problem.tone === "danger") ? "danger" : "warn";
   const found = problems.length > 0 && progress !== "failed";
   return h("li", { "data-key": name },
@@ -101,6 +116,6 @@ function findingList(findings) {
 function findingItem({ id, tone, label, title, link, details, actions }) {
   return h("li", { "data-key": id },
     badge(label, tone),
-    h("div", h("h3", link ? h("a", { href: link }, title) : title), details),
-    h("div", { class: "row" }, actions));
+    h("div", h("h3", link ? h("a", { href: link }, title) : title), details()),
+    h("div", { class: "row" }, actions?.()));
 }

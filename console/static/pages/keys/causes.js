@@ -15,10 +15,11 @@ const PLAIN_REASONS = new Map([
 ]);
 
 export function causeTitle(cause) {
-  const { found, prefix, consumers, partial, first } = cause;
+  const { found, hidden, prefix, consumers, partial, first } = cause;
   const crashed = countCrashed(cause);
   const one = consumers === 1;
-  const who = one ? first.name : (partial ? "At least " : "") + plural(consumers, "consumer");
+  const counted = (partial ? "At least " : "") + plural(consumers, "consumer");
+  const who = one && !partial ? first.name : counted;
   const haveCrashed = crashed === 1 ? "has crashed" : "have crashed";
   if (isSickness(cause)) {
     const fail = one ? "fails its health check" : "fail their health checks";
@@ -27,7 +28,8 @@ export function causeTitle(cause) {
   if (!found) {
     const fail = one ? "fails" : "fail";
     const verb = crashed === consumers ? haveCrashed : fail;
-    return `${who} of ${prefix} ${verb}, and the cause is not known`;
+    const why = hidden ? "a suspect is hidden" : "the cause is not known";
+    return `${who} of ${prefix} ${verb}, and ${why}`;
   }
   const change = `a change of ${prefix}`;
   if (crashed === 0) return `${who} ${one ? "refuses" : "refuse"} ${change}`;
@@ -52,7 +54,15 @@ export function countCrashed({ crashed = 0 }) {
   return crashed;
 }
 
-export function causeDetails({ rights }, { found, suspects = [], undo = [], noUndo }) {
+/**
+ * Says which right shows why a consumer or a rollout has failed, if the user lacks it.
+ * @param {{hiddenIn?: string}} failed
+ */
+export function hiddenReason({ hiddenIn }) {
+  return hiddenIn && h("p", `To see why, you need the right “read” on ${hiddenIn}.`);
+}
+
+export function causeDetails({ rights }, { found, hidden, suspects = [], undo = [], noUndo }) {
   const denied = undo.find(({ prefix }) => !rights.can("write", prefix));
   return [
     suspects.map((change) => h("div",
@@ -60,6 +70,7 @@ export function causeDetails({ rights }, { found, suspects = [], undo = [], noUn
         folderLink(rights, change.prefix), ": ", reasonOf(change)),
       byline(change))),
     noUndo && h("p", `No undo is advised, because ${PLAIN_REASONS.get(noUndo) ?? noUndo}.`),
+    hidden && h("p", "To see all suspects, you need the right “read” on those prefixes."),
     denied && h("p", `To undo it, you need the right “write” on ${denied.prefix}.`),
   ];
 }

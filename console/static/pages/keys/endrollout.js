@@ -61,9 +61,13 @@ export async function offerEnding({ client, signal, post }, { rollout, change },
 
 function effect(abort, previous, hasLater) {
   if (!abort) return h("p", "The new values stay, even if a consumer refuses them later.");
-  return h("p", "The pipeline stops, and its late writes are refused. ",
-    hasLater && "Later changes stay. ",
-    previous > 0 ? "The old values come back:" : "It has written nothing, so no value changes.");
+  const stops = "The pipeline stops, and its late writes are refused. ";
+  if (previous === 0) return h("p", stops, "It has written nothing, so no value changes.");
+  return [
+    h("p", "The abort counts as a hotfix. Until the files are reverted or corrected, ",
+      h("code", "fencekv apply"), " refuses them, also in a retry or with the next merge."),
+    h("p", stops, hasLater && "Later changes stay. ", "The old values come back:"),
+  ];
 }
 
 function offerResend({ detail }, action) {

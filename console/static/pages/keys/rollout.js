@@ -7,7 +7,8 @@ import { numbered } from "../../lib/copy.js";
 import { h, render } from "../../lib/dom.js";
 import { count, plural, time } from "../../lib/format.js";
 import { badge } from "../../lib/ui.js";
-import { causeDetails, causeTitle, folderLink, undoButtons } from "./causes.js";
+import { hasFailingTrial, trialsText } from "./canaries.js";
+import { causeDetails, causeTitle, folderLink, hiddenReason, undoButtons } from "./causes.js";
 import { offerEnding } from "./endrollout.js";
 import { authorOf, byline, reasonOf } from "./parts.js";
 import { note } from "./value.js";
@@ -31,7 +32,7 @@ const STATES = {
   done: ["Done", "ok"],
   "rolled-back": ["Rolled back", "warn"],
   stuck: ["Stuck", "danger"],
-  continued: ["Continued by a node", "accent"],
+  continued: ["Continuing", "accent"],
   superseded: ["Superseded", ""],
 };
 const CONSUMER_STATES = ["healthy", "trying", "refused", "lost", "waiting", "gone", "dropped"];
@@ -75,6 +76,8 @@ export class Rollout {
           h("div", { class: "row" }, endButtons(this.#context, status, this.#refresh))),
         isUnfinished(rollout) && rollout.stage && stageLine(rollout.stage),
         causes.map((cause) => this.#cause(inLightOf(status, cause), overlapping)),
+        status.canaries && h("div", { class: hasFailingTrial(status) ? "notice warn" : "notice" },
+          trialsText({ canaries: status.canaries })),
         overlapping.map((other) => this.#otherRollout(other)),
         stuck &&
           h("div", { class: state === "continued" ? "notice" : "notice danger" },
@@ -82,8 +85,7 @@ export class Rollout {
         rollout && !isUnfinished(rollout) && !(change?.revision > rollout.recorded) &&
           ending(rollout)),
       h("ul", { "aria-label": "Consumers" }, consumers.map((each) => consumerItem(each, revision))),
-      consumers.some((each) => each.partial) &&
-        note("You may not read some reasons or other folders of these consumers."),
+      hiddenNotes(consumers),
       others > 0 && note(`And ${count(others)} more. Those in trouble come first.`));
   }
 
@@ -102,6 +104,17 @@ export class Rollout {
     return h("p", stateBadge(continuedBy ? "continued" : phase),
       " A rollout of ", folderLink(this.#context.rights, prefix), " is unfinished.");
   }
+}
+
+/** @param {{partial?: boolean, hiddenIn?: string}[]} consumers */
+function hiddenNotes(consumers) {
+  const reports = [...new Set(consumers.map(({ hiddenIn }) => hiddenIn).filter(Boolean))];
+  return [
+    reports.length > 0 &&
+      note(`To see why consumers fail, you need the right “read” on ${reports.join(" and ")}.`),
+    consumers.some(({ partial, hiddenIn }) => partial && !hiddenIn) &&
+      note("To see the other folders of these consumers, you need the right “read” on each."),
+  ];
 }
 
 /** @param {{counts: any, heldBack?: HeldBack}} status */
@@ -165,9 +178,13 @@ export function wayOn(status, blamed = false) {
   return [node && h("p", node), nextRun(status, blamed)];
 }
 
-/** @param {{unattended?: boolean, obstacle?: string}} rollout */
-function whatNodesDo({ unattended, obstacle }) {
+/** @param {{unattended?: boolean, obstacle?: string, waitsForPlace?: boolean}} rollout */
+function whatNodesDo({ unattended, obstacle, waitsForPlace }) {
   if (obstacle) return `No node continues it, because ${obstacle}.`;
+  if (waitsForPlace) {
+    return "It waits until the leader has finished one of the others that it continues. " +
+      "The leader undoes it at once if it fails.";
+  }
   return unattended &&
     "The leader should continue it. Act only if nothing changes within a minute.";
 }
@@ -175,10 +192,10 @@ function whatNodesDo({ unattended, obstacle }) {
 /**
  * Says how a pipeline gets past a stuck rollout.
  * @param {{rollout?: any, untested?: {case: string, over?: boolean}, cures?: boolean,
- *   heldBack?: HeldBack}} status
+ *   heldBack?: HeldBack, failingChecks?: object}} status
  * @param {boolean} blamed
  */
-function nextRun({ rollout, untested, cures, heldBack }, blamed) {
+function nextRun({ rollout, untested, cures, heldBack, failingChecks }, blamed) {
   const { stage } = rollout;
   const holdsBack = stage && stage.number <= stage.sizes.length;
   const flag = holdsBack ? " --take-over" : "";
@@ -193,7 +210,7 @@ function nextRun({ rollout, untested, cures, heldBack }, blamed) {
       " with them. The same files would give the change to further consumers.");
   }
   const isOngoing = untested && !untested.over && untested.case !== "relapse";
-  const mustWait = isOngoing || heldBack?.sickCanaries;
+  const mustWait = isOngoing || heldBack?.sickCanaries || failingChecks;
   return h("p", cureWarning,
     heldBack?.sickCanaries && "Consumers without the change have just recovered. " +
       "If those with it still fail in 20 seconds, revert it. ",
@@ -203,7 +220,7 @@ function nextRun({ rollout, untested, cures, heldBack }, blamed) {
 
 /** Offers to end an unfinished rollout. If a right is missing, the node's refusal names it. */
 export function endButtons(context, status, refresh) {
-  const { prefix, change, rollout, counts, blamed, heldBack } = status;
+  const { prefix, change, rollout, counts, blamed, heldBack, failingChecks } = status;
   if (!isUnfinished(rollout) || !context.rights.can("write", prefix)) return [];
   const button = (text, action) => {
     const onclick = () => offerEnding(context, { rollout, change }, action).finally(refresh);
@@ -211,7 +228,7 @@ export function endButtons(context, status, refresh) {
     return h("button", { "data-key": text, "aria-label": label, onclick }, text);
   };
   // Accepting would give all consumers what has failed in a stage.
-  const failed = blamed || isBlamed(counts) || heldBack?.lasting;
+  const failed = blamed || isBlamed(counts) || heldBack?.sickCanaries || failingChecks;
   if (rollout.stage && failed) return [button("Abort", "abort")];
   return [button("Abort", "abort"), button("Accept", "accept")];
 }
@@ -231,13 +248,20 @@ function stageLine({ number, sizes }) {
 }
 
 function ending(rollout) {
-  const { phase, at, reason, failure, endedBy, endedByNode } = rollout;
+  return h("div", { "data-key": "ending" },
+    h("p", stateBadge(rollout.phase), " ", howItEnded(rollout), " ", rollout.failure),
+    hiddenReason(rollout));
+}
+
+export function howItEnded(rollout) {
+  const { phase, at, reason, endedBy, endedByNode } = rollout;
   const [kept, dropped] = endedByNode ? ["finished", "undone"] : ["accepted", "aborted"];
   const verb = phase === "done" ? kept : dropped;
-  return h("p", { "data-key": "ending" }, stateBadge(phase),
-    ` The rollout ${reason ? `“${reason}” ` : ""}of ${authorOf(rollout)} `,
+  return [
+    `The rollout ${reason ? `“${reason}” ` : ""}of ${authorOf(rollout)} `,
     endedBy ? `was ${verb} by ${endedBy}` : "has ended",
-    endedByNode && ", because its pipeline was gone", ` (${time(at)}). `, failure);
+    endedByNode && ", because its pipeline was gone", ` (${time(at)}).`,
+  ];
 }
 
 function consumerItem(consumer, newest) {
@@ -269,15 +293,16 @@ function checkFailureOf({ state, checkFailure }) {
 
 // A consumer reports a revision of the store, which can be after the newest change of the folder.
 function runningValues(consumer, newest) {
-  const { sick, crashes } = consumer;
+  const { state, sick, checkFailure, crashes } = consumer;
   // Unlike a refusal, a failed check doesn't bring the previous values back.
-  const [running, runningHeld = []] = sick
+  const failsCheck = sick || (state === "trying" && checkFailure);
+  const [running, runningHeld = []] = failsCheck
     ? [consumer.revision, consumer.held]
     : [consumer.running, consumer.runningHeld];
   if (!running) return "not yet healthy";
   const revision = Math.min(running, newest);
   const held = runningHeld.filter((change) => change <= revision);
-  const label = sick ? "has revision" : "last healthy with revision";
+  const label = failsCheck ? "has revision" : "last healthy with revision";
   if (held.length === 1 && held[0] === revision) {
     return numbered("has the values before revision", revision);
   }

@@ -1,8 +1,9 @@
 // The questions that the first page asks.
 //
 // The `read` of a check throws, or returns {progress, text, findings, at}. The text states the
-// result. A finding is {id, tone, label, title, link, details, actions}. With the tone "accent", it
-// is work in progress and no problem.
+// result. A finding is {id, tone, label, title, link, details, actions, section}. With a section,
+// it is no problem. Findings outlast many redraws, so `details` and `actions` are functions that
+// build their elements.
 
 import { whyLate } from "../../lib/decisions.js";
 import { h } from "../../lib/dom.js";
@@ -45,7 +46,7 @@ async function checkCluster({ client, rights, signal }) {
     label: "Cluster",
     title: tone === "danger" ? title : "The cluster needs attention",
     link: href("cluster"),
-    details: problems.map((problem) => h("p", problem)),
+    details: () => problems.map((problem) => h("p", problem)),
   };
   return result(tone === "ok" ? [] : [finding], text);
 }
@@ -82,7 +83,8 @@ async function checkLateWrites({ client, rights, signal, holders }) {
     title: `${senderName({ ...d, holder: names[i] }) || "Somebody"} tried to write ${keyOf(d)} ` +
       "without holding its lock",
     link: href("timeline", { resource: keyOf(d), until: Date.parse(d.at) }),
-    details: h("p", "The store refused the write ", when(d.at), `, because ${whyLate(d)}.`),
+    details: () =>
+      h("p", "The store refused the write ", when(d.at), `, because ${whyLate(d)}.`),
   }));
   const writes = late.length === 0 ? "no write" : plural(late.length, "write");
   return result(findings, `The last hour's record has ${writes} from a former lock holder.`,
@@ -104,7 +106,7 @@ async function checkQuotas({ client, rights, signal }) {
       label: "Quota",
       title: `The quota of ${prefix} is ${full ? "full" : "nearly full"}`,
       link: rights.can("read", prefix) && href("keys", { key: prefix }),
-      details: tight.map(({ text }) => h("p", `It uses ${text}.`)),
+      details: () => tight.map(({ text }) => h("p", `It uses ${text}.`)),
     };
   });
   const text = quotas.length === 0
@@ -122,7 +124,7 @@ async function checkCredentials(context) {
     label: "Credential",
     title: `${whose} ${expiryText(expiry).toLowerCase()}`,
     link: rights.can("access") && href("access", { filter: expiry.principal }),
-    details: h("p", details),
+    details: () => h("p", details),
   });
   if (rights.can("metrics") || rights.can("access")) {
     const { list, total } = await readExpiries(context);

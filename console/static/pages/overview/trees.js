@@ -3,19 +3,24 @@
 import { h } from "../../lib/dom.js";
 import { plural } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
+import { hasFailingTrial, trialsText } from "../keys/canaries.js";
 import {
-  causeDetails, causeTitle, countCrashed, isSickness, undoButtons,
+  causeDetails, causeTitle, countCrashed, hiddenReason, isSickness, undoButtons,
 } from "../keys/causes.js";
 import {
-  changeSummary, countsText, endButtons, inLightOf, wayOn, whyStuck,
+  changeSummary, countsText, endButtons, howItEnded, inLightOf, wayOn, whyStuck,
 } from "../keys/rollout.js";
 
+const DAY_MS = 86_400_000;
 const DROPPED = "A consumer that stops reporting has died, or can't use the cluster. " +
   "If it still runs, it may have old values.";
 const BAKING = "Baking means that the pipeline watches the consumers for a while, " +
   "and undoes the change if one fails.";
 
-/** Returns one finding for each cause of refusals, and one for each folder with another problem. */
+/**
+ * Returns one finding for each cause of refusals, one for each folder with another problem, and one
+ * for each rollout that its pipeline did not end.
+ */
 export function treeFindings(context, { rollouts, trees, causes = [] }) {
   const statusOf = (prefix) => ({
     ...trees.find((tree) => tree.prefix === prefix),
@@ -29,6 +34,7 @@ export function treeFindings(context, { rollouts, trees, causes = [] }) {
   return [
     ...causes.map((cause) => causeFinding(context, revised(cause), statusOf)),
     ...trees.map((tree) => !isExplained(tree) && treeFinding(context, statusOf(tree.prefix))),
+    ...rollouts.filter(wasEndedByOthers).sort((a, b) => b.recorded - a.recorded).map(endingFinding),
   ].filter(Boolean);
 }
 
@@ -40,17 +46,19 @@ function causeFinding(context, cause, statusOf) {
     label: causeLabel(cause),
     title: causeTitle(cause),
     link: href("keys", { key: prefix }),
-    details: [
+    details: () => [
       first.reason && h("pre", `${first.name}: ${first.reason}`),
+      hiddenReason(first),
       causeDetails(context, cause),
+      trialsText({ canaries: statusOf(prefix).canaries?.filter(({ failing }) => failing) }),
       rollout && h("p",
         whyStuck({ rollout: statusOf(rollout.prefix).rollout ?? rollout, counts: {} }) ||
         "The pipeline is about to undo it."),
       rollout && wayOn(statusOf(rollout.prefix), true),
     ],
-    actions: rollout
+    actions: () => (rollout
       ? endButtons(context, { ...statusOf(rollout.prefix), blamed: true }, context.refresh)
-      : undoButtons(context, cause, context.refresh),
+      : undoButtons(context, cause, context.refresh)),
   };
 }
 
@@ -69,32 +77,63 @@ function treeFinding(context, status) {
   const headline = headlineOf(status);
   if (!headline) return undefined;
   const [tone, label, title] = headline;
+  // A service may need a minute to warm up, so a failed check is no problem until it is sick.
+  const isRunning = tone === "accent";
   return {
     id: `tree ${prefix}`,
-    tone,
+    section: isRunning ? "running" : undefined,
+    tone: isRunning && hasFailingTrial(status) ? "warn" : tone,
     label,
     title,
     link: href("keys", { key: prefix }),
-    details: [
+    details: () => [
+      trialsText(status),
       h("p", whyStuck(status)),
       wayOn(status),
       label === "Dropped" ? h("p", DROPPED) : changeSummary(status),
       label === "Baking" && h("p", BAKING),
       h("p", { class: "muted small" }, `Consumers: ${countsText(status) || "none"}`),
     ],
-    actions: endButtons(context, status, context.refresh),
+    actions: () => endButtons(context, status, context.refresh),
   };
 }
 
-function headlineOf({ prefix, state, counts, rollout, untested, heldBack }) {
+// No job's log says how these have ended.
+function wasEndedByOthers({ endedBy, at }) {
+  return Boolean(endedBy) && Date.now() - Date.parse(at) < DAY_MS;
+}
+
+function endingFinding(rollout) {
+  const { prefix, phase, failure, endedByNode } = rollout;
+  const isKept = phase === "done";
+  return {
+    id: `ended ${prefix}`,
+    section: "ended",
+    tone: isKept ? "ok" : "warn",
+    label: isKept ? "Done" : "Rolled back",
+    title: `A change of ${prefix} was ${isKept ? "rolled out" : "undone"}`,
+    link: href("keys", { key: prefix }),
+    details: () => [
+      h("p", howItEnded(rollout)),
+      failure && h("pre", failure),
+      hiddenReason(rollout),
+      !isKept && h("p", "If the files still have the change, revert or correct it."),
+    ],
+  };
+}
+
+function headlineOf({ prefix, state, counts, rollout, untested, heldBack, canaries }) {
   if (rollout?.continuedBy) {
-    return ["accent", "Continued", `A node continues the rollout of ${prefix}`];
+    return ["accent", "Continuing", `A node continues the rollout of ${prefix}`];
   }
   if (heldBack?.lasting) return ["danger", "Stuck", `The change of ${prefix} is probably bad`];
   if (state === "stuck" && untested) {
     return ["danger", "Untested", `The rollout of ${prefix} has stopped without a result`];
   }
   if (state === "stuck") return ["danger", "Stuck", `The rollout of ${prefix} is stuck`];
+  if (canaries?.some((canary) => canary.state === "lost")) {
+    return ["warn", "Waiting", `A change of ${prefix} waits, because its canary has ended`];
+  }
   const dropped = counts.dropped > 0 && `${plural(counts.dropped, "consumer")} stopped reporting`;
   if (state !== "rolling") return dropped && ["warn", "Dropped", `${dropped} on ${prefix}`];
   const label = rollout?.phase === "baking" ? "Baking" : "Rolling out";

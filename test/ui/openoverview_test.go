@@ -1,0 +1,150 @@
+//go:build linux
+
+package ui
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/kit/harness"
+)
+
+// findingsText is the text of the Overview's findings and their headings, without times and revisions.
+const findingsText = `[...document.querySelectorAll("section:not(.attention, .recent) > h2, .findings > li")]
+	.map((e) => e.innerText).join("\n").replace(/\n+/g, "\n")
+	.replace(/(\w+ \d+, )?\d\d:\d\d:\d\d/g, "TIME").replace(/revision \S+/g, "revision N")`
+
+// seeFindings waits until the Overview has exactly these lines, and checks that a redraw keeps them.
+func (p *tab) seeFindings(lines ...string) {
+	p.t.Helper()
+	want := strings.Join(lines, "\n")
+	quoted, _ := json.Marshal(want)
+	p.pollNow()
+	p.await(fmt.Sprintf("%s == %s", findingsText, quoted))
+	if got := eval[string](p, pollNow+", "+findingsText); got != want {
+		p.t.Fatalf("after a redraw, the Overview says\n%s\nand not\n%s", got, want)
+	}
+}
+
+// pollNow does what a return to the tab does. The Overview also draws its last results again.
+const pollNow = `document.dispatchEvent(new Event("visibilitychange"))`
+
+func (p *tab) pollNow() {
+	p.t.Helper()
+	eval[bool](p, pollNow)
+}
+
+// billing is the service of docs/setup/production.md. Its reports belong to a layer that on-call may not read.
+type billing struct {
+	t      *testing.T
+	node   *harness.Node
+	tokens map[string]uint64 // of the reports, by instance
+}
+
+func (b *billing) report(r wire.ConsumerReport) {
+	b.t.Helper()
+	r.Prefixes, r.Stages, r.HasCheck = []string{"app/billing/", "secrets/billing/"}, true, true
+	key := "rollouts/secrets/billing/@consumers/" + r.Name
+	text, err := json.Marshal(r)
+	check(b.t, err)
+	if b.tokens[r.Name] == 0 {
+		b.tokens[r.Name] = register(b.t, b.node.Client, key, string(text)).Token
+		return
+	}
+	harness.Decode[wire.Written](b.t, b.node.Put(b.t, key, string(text), harness.Header{wire.HeaderToken: fmt.Sprint(b.tokens[r.Name])}))
+}
+
+// beginRollout writes a change that stages give only to web-1. It returns its revision, and what kills its pipeline.
+func (b *billing) beginRollout(previous uint64) (change uint64, kill func()) {
+	t, n := b.t, b.node
+	acquire := func(resource string) wire.Granted {
+		return harness.Decode[wire.Granted](t, n.Acquire(t, resource, nil, wire.Acquire{Holder: "ci", TTLMs: 600_000}))
+	}
+	tree := acquire("app/billing/")
+	pipeline := acquire(fmt.Sprint("rollouts/app/billing/@pipelines/", tree.Token))
+	record := fmt.Sprintf(`{"phase":"rolling","holder":"ci","token":%d,"previous":%d,"changes":1,"keys":1,"reason":"More workers",`+
+		`"stages":{"sizes":["1"],"number":1}}`, tree.Token, previous)
+	txn := wire.Txn{Resource: "app/billing/", Tokens: []uint64{tree.Token}, Ops: []wire.TxnOp{
+		{Op: wire.OpPut, Key: "app/billing/workers", Value: wire.MakeValue([]byte("900"))},
+		{Op: wire.OpPut, Key: "rollouts/app/billing/@rollout", Value: wire.MakeValue([]byte(record))},
+	}}
+	change = harness.Decode[wire.Committed](t, n.Send(t, "POST", "/v1/txn", harness.Header{wire.HeaderReason: "More workers"}, txn)).Revision
+	return change, func() {
+		n.Release(t, pipeline.Resource, nil, pipeline.LeaseID)
+		n.Release(t, tree.Resource, nil, tree.LeaseID)
+	}
+}
+
+// If this fails, an Overview that stays open during an incident loses words, or tells on-call something false.
+func TestOverviewThroughIncident(t *testing.T) {
+	t.Parallel()
+	n := harness.StartProtected(t, 1).Nodes[0]
+	harness.Await(t, "cluster level 6", func() bool { return n.Status(t).Level >= 6 })
+	service := &billing{t, n, map[string]uint64{}}
+	commit(t, n.Client, "secrets/billing/", "", map[string]string{"password": "hunter2"})
+	good := commit(t, n.Client, "app/billing/", "First values", map[string]string{"workers": "4"})
+	for _, name := range []string{"web-1", "web-2"} {
+		service.report(wire.ConsumerReport{Name: name, State: wire.ConsumerHealthy, Revision: good, Running: good})
+	}
+	p := open(t, n.URL+"/ui/")
+	alice := addPrincipal(t, n, "alice", "app/", "read", "write", "lock", "admin", "rollout")
+	p.signIn(alice)
+	p.see("This covers 1 folder")
+
+	change, killPipeline := service.beginRollout(good)
+	canary := wire.ConsumerReport{Name: "web-1", State: wire.ConsumerTrying, Revision: change, Running: good}
+	service.report(canary)
+	const (
+		lastChange = "Last change: More workers\nadmin · TIME · revision N"
+		counts     = "Consumers: 1 trying · 1 waiting (1 works with the previous values)"
+		notPassed  = "web-1 has not passed its health check with the new values yet: (hidden)"
+		needsRight = "To see why, you need the right “read” on rollouts/."
+	)
+	p.seeFindings("Rolling out", "Rolling out", "A change of app/billing/ is rolling out", lastChange, counts, "Abort", "Accept")
+
+	canary.CheckFailure = "status 503"
+	service.report(canary)
+	p.seeFindings("Rolling out", "Rolling out", "A change of app/billing/ is rolling out", notPassed, needsRight, lastChange, counts, "Abort")
+	p.see("A change has not passed its health check yet")
+
+	killPipeline()
+	const died = "The pipeline died before the rollout ended. Its values are still in the store."
+	p.seeFindings("Stuck", "The rollout of app/billing/ is stuck", notPassed, needsRight, died,
+		"When the consumers work again, run fencekv apply --take-over with the same files to continue. With corrected files, you can run it at any time.",
+		lastChange, counts, "Abort")
+
+	canary.State, canary.Sick, canary.Failed = wire.ConsumerRefused, true, change
+	canary.Reason, canary.CheckFailure = "fails its health check: status 503", ""
+	service.report(canary)
+	p.seeFindings("Unhealthy", "web-1 fails its health check after a change of app/billing/", needsRight,
+		"Caused by this change of app/billing/: More workers", "admin · TIME · revision N", died,
+		"Revert or correct the files, and run fencekv apply --take-over with them.", "Abort")
+
+	p.press("Abort")
+	p.see("counts as a hotfix")
+	p.save("Abort", "it fails")
+	undone := harness.Decode[wire.RolloutStatus](t, n.Send(t, "GET", "/v1/rollouts/app/billing/", nil, nil)).Revision
+	for _, name := range []string{"web-1", "web-2"} {
+		service.report(wire.ConsumerReport{Name: name, State: wire.ConsumerHealthy, Revision: undone, Running: undone})
+	}
+	p.seeFindings("Ended in the last day", "Rolled back", "A change of app/billing/ was undone",
+		"The rollout “More workers” of admin was aborted by alice (TIME).", "it fails",
+		"If the files still have the change, revert or correct it.")
+	p.checkLooks("overview-ended")
+
+	// The folder's page and the command say which values a failing instance has, whatever the rights.
+	lock := harness.Decode[wire.Granted](t, n.Acquire(t, "app/billing/", nil, wire.Acquire{Holder: "kim", TTLMs: 600_000}))
+	last := commit(t, n.Client, "app/billing/", "Fewer workers", map[string]string{"workers": "0"}, lock.Token)
+	service.report(wire.ConsumerReport{Name: "web-1", State: wire.ConsumerTrying, Revision: last, Running: undone, CheckFailure: "status 503"})
+	p.visit("#/keys?key=app/billing/")
+	p.see("has not passed its health check yet: (hidden)", "you need the right “read” on rollouts/.")
+	p.await(fmt.Sprintf(`document.querySelector(".rollout li .copy").title == "Copy %d"`, last))
+	status := startShell(t)(fmt.Sprintf("FENCEKV_AUTH_TOKEN=%s fencekv rollout status app/billing/ --addr %s", alice, n.URL))
+	if want := fmt.Sprintf(`(?s)the right read on rollouts/\n.*web-1 +trying +%d +has not passed`, last); !regexp.MustCompile(want).MatchString(status) {
+		t.Errorf("the status doesn't match %s:\n%s", want, status)
+	}
+}
