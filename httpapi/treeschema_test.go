@@ -137,6 +137,13 @@ func TestTreeSchemaAndRights(t *testing.T) {
 	g.as("ops", "POST", "/v1/txn", txnOf("_schema/app/*/@tree="+poolSchema, `_schema/app/web/note={"writeOnly":true}`)).is(200, wire.Applied)
 	found := decode[wire.WriteOnly](g.as("web", "POST", "/v1/write-only", `{"keys":["app/web/file","app/web/url","app/web/note"]}`))
 	equal(t, "masked", []string{"app/web/file", "app/web/note"}, found.WriteOnly)
+	g.as("ops", "PUT", "/v1/kv/_schema/app/free/next_token", `{"writeOnly":false}`).is(201, wire.Applied)
+	g.as("ops", "PUT", "/v1/kv/other/url", "db://app:old@db").is(201, wire.Applied)
+	g.as("ops", "PUT", "/v1/kv/other/url", "db://db").is(200, wire.Applied)
+	g.as("ops", "PUT", "/v1/kv/other/per_token", "5").is(201, wire.Applied)
+	found = decode[wire.WriteOnly](g.as("ops", "POST", "/v1/write-only", `{"keys":["app/free/next_token","other/url","other/per_token","other/password"]}`))
+	equal(t, "shown", []string{"app/free/next_token"}, found.Shown)
+	equal(t, "passwords", []string{"other/url", "other/password"}, found.Passwords)
 	g.as("web", "POST", "/v1/write-only", `{"keys":["app/bill/file"]}`).fails(wire.CodeForbidden)
 
 	const guess = `{"keys":["pins/a"],"valueBase64":"MQ=="}`

@@ -91,7 +91,11 @@ func TestWriteOnly(t *testing.T) {
 	masked := []string{"app/vault", "app/vault/a/b", "app/users", "app/a token", "app/ingress/example.com/key", "broken/x"}
 	shown := []string{"app/replicas", "app/ingress/example.com/tls", "app/labels/a/b", "app/unknown/x", "other"}
 	got, err := NewChecker().WriteOnly(t.Context(), stateWithChart(t), slices.Concat(shown, masked))
-	if diff := cmp.Diff(masked, got); diff != "" || err != nil {
+	want := map[string]bool{}
+	for _, key := range masked {
+		want[key] = true
+	}
+	if diff := cmp.Diff(want, got); diff != "" || err != nil {
 		t.Error(diff, err)
 	}
 }

@@ -20,6 +20,7 @@ type outline struct {
 	allowed   []map[string]bool // by const and enum, see appendCanonical
 	never     bool              // the schema false
 	writeOnly bool
+	shown     bool // it says writeOnly: false
 	bounded   bool // it has a rule for numbers, such as maximum
 	fileMode  bool // its maximum is 0777 or 07777
 
@@ -48,7 +49,8 @@ func (m *outliner) of(s *jsonschema.Schema) *outline {
 	if o, made := m.made[s]; made || s == nil {
 		return o
 	}
-	o := &outline{never: s.Bool != nil && !*s.Bool, writeOnly: m.isWriteOnly(s)}
+	mark := m.writeOnlyOf(s)
+	o := &outline{never: s.Bool != nil && !*s.Bool, writeOnly: s.WriteOnly || mark == true, shown: mark == false}
 	m.made[s] = o
 	o.bounded = cmp.Or(s.Minimum, s.Maximum, s.ExclusiveMinimum, s.ExclusiveMaximum, s.MultipleOf) != nil
 	o.fileMode = s.Maximum != nil && slices.Contains([]string{"511", "4095"}, s.Maximum.RatString())
@@ -105,9 +107,9 @@ func (m *outliner) addFields(o *outline, s *jsonschema.Schema) {
 	}
 }
 
-// isWriteOnly looks at the text of s. The library drops the keyword in old drafts, and whoever wrote it
-// there has a secret all the same.
-func (m *outliner) isWriteOnly(s *jsonschema.Schema) bool {
+// writeOnlyOf returns the keyword from the text of s, or nil. The library drops it in old drafts, and whoever
+// wrote it there has a secret all the same.
+func (m *outliner) writeOnlyOf(s *jsonschema.Schema) any {
 	location, _ := strings.CutPrefix(s.Location, schemaURL+"#")
 	part := m.document
 	for _, name := range strings.Split(location, "/")[1:] {
@@ -122,7 +124,7 @@ func (m *outliner) isWriteOnly(s *jsonschema.Schema) bool {
 		}
 	}
 	keywords, _ := part.(map[string]any)
-	return s.WriteOnly || keywords["writeOnly"] == true
+	return keywords["writeOnly"]
 }
 
 var pointerUnescapes = strings.NewReplacer("~1", "/", "~0", "~")
@@ -222,8 +224,4 @@ func (p place) countFitting(value any, work *budget) (n int) {
 		}
 	}
 	return n
-}
-
-func (p place) isWriteOnly() bool {
-	return slices.ContainsFunc(p, func(o *outline) bool { return o.writeOnly })
 }

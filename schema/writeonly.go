@@ -3,18 +3,20 @@ package schema
 import (
 	"context"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/fencekv/fencekv/fsm"
 )
 
-// WriteOnly returns those of keys whose values should not be shown: a schema marks the key as writeOnly,
-// or a folder above it, or a part of its value. The keys need not exist. If a schema is not usable, that
-// is true of all its keys. The only error is an *Error with the reason Busy.
+// WriteOnly says what schemas mark. A key is true if a schema marks it as writeOnly, or a folder above it, or a
+// part of its value. So are all keys of a schema that is not usable. Any other key is false if it or a folder
+// above it has writeOnly: false, and missing otherwise. The keys need not exist. The only error is an *Error
+// with the reason Busy.
 //
 // The key FOLDER/@tree stands for all keys that the folder could have.
-func (c *Checker) WriteOnly(ctx context.Context, state *fsm.State, keys []string) ([]string, error) {
+func (c *Checker) WriteOnly(ctx context.Context, state *fsm.State, keys []string) (map[string]bool, error) {
 	type question struct{ key, path string } // the path is empty for the schema of a key
 	bySchema := map[*fsm.Entry][]question{}
 	for _, key := range slices.Compact(slices.Sorted(slices.Values(keys))) {
@@ -39,38 +41,54 @@ func (c *Checker) WriteOnly(ctx context.Context, state *fsm.State, keys []string
 			if err != nil {
 				return err
 			}
-			answers := map[string]bool{}
+			type answer struct{ hides, shows bool }
+			answers, mayShow := map[string]answer{}, showingText.Match(e.Now.Data)
 			for _, q := range questions {
-				if _, known := answers[q.path]; !known {
-					answers[q.path] = hides(place{schema.outline}, q.path, work)
+				a, known := answers[q.path]
+				if !known {
+					a.hides = hiding.covers(place{schema.outline}, q.path, work)
+					a.shows = mayShow && showing.covers(place{schema.outline}, q.path, work)
+					answers[q.path] = a
 				}
-				hidden[q.key] = hidden[q.key] || answers[q.path]
+				if a.hides || a.shows {
+					hidden[q.key] = hidden[q.key] || a.hides
+				}
 			}
 			return nil
 		})
 		if errors.Is(err, errBusy) {
 			return nil, &Error{Reason: Busy}
 		}
-		for _, q := range questions {
-			hidden[q.key] = hidden[q.key] || err != nil
+		if err != nil {
+			for _, q := range questions {
+				hidden[q.key] = true
+			}
 		}
 	}
-	found := []string{}
-	for _, key := range keys {
-		if hidden[key] {
-			found = append(found, key)
-		}
-	}
-	return found, nil
+	return hidden, nil
 }
 
-// hides reports whether the value at a path below at is writeOnly. The kind of a key that is yet to be
+// marking is one of the two values of writeOnly.
+type marking struct {
+	isAt   func(*outline) bool
+	inPart bool // a part of a value counts for all of it
+}
+
+var (
+	hiding  = marking{func(o *outline) bool { return o.writeOnly }, true}
+	showing = marking{func(o *outline) bool { return o.shown }, false}
+)
+
+// showingText spares most schemas a second search, which would count towards the limit of work.
+var showingText = regexp.MustCompile(`"writeOnly"\s*:\s*false`)
+
+// covers reports whether the value at a path below at has the marking. The kind of a key that is yet to be
 // written is not known, so it tries all names that document.settleNames could find in the path.
-func hides(at place, path string, work *budget) bool {
+func (m marking) covers(at place, path string, work *budget) bool {
 	if path == "" {
-		return at.expand(true, work).isWriteOnly()
+		return slices.ContainsFunc(at.expand(m.inPart, work), m.isAt)
 	}
-	if at = at.expand(false, work); at.isWriteOnly() {
+	if at = at.expand(false, work); slices.ContainsFunc(at, m.isAt) {
 		return true
 	}
 	for end := range len(path) {
@@ -82,12 +100,12 @@ func hides(at place, path string, work *budget) bool {
 		if len(field) == 0 || at.continuesName(name, field, work) {
 			continue
 		}
-		if hides(field, rest, work) {
+		if m.covers(field, rest, work) {
 			return true
 		}
 		if field.describes(rest, work) && !at.names(path) { // no kind can make this name longer
 			return false
 		}
 	}
-	return hides(at.field(path, work), "", work)
+	return m.covers(at.field(path, work), "", work)
 }

@@ -115,7 +115,7 @@ export class Client {
     target?: RollbackTarget,
     options?: Abortable,
   ): Promise<RollbackPlan>;
-  /** Returns those of 1 to 4,000 keys that a schema marks writeOnly. Don't show their values. */
+  /** Returns those of 1 to 4,000 keys that are writeOnly or look like passwords. Don't show them. */
   writeOnly(keys: readonly string[], options?: Abortable): Promise<string[]>;
   /** Makes earlier tokens stale without writing a value. For locks with `fence: "write"`. */
   touch(resource: string, options: RequestOptions & { token: number }): Promise<Changed>;

@@ -182,7 +182,8 @@ export class Client {
   }
 
   async writeOnly(keys, options) {
-    return (await this.#ask(post("/v1/write-only", { keys }), {}, options)).writeOnly;
+    const found = await this.#ask(post("/v1/write-only", { keys }), {}, options);
+    return [...found.writeOnly, ...(found.passwords ?? [])];
   }
 
   async touch(resource, options) {

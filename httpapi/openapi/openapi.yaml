@@ -987,7 +987,8 @@ paths:
       x-traits: [Ordinary]
       x-values: false
       description: >-
-        Lists the keys that a schema marks as `writeOnly`. They need not exist. Changes nothing.
+        Lists the keys that a schema marks as `writeOnly`, and those that look like passwords. They
+        need not exist. Changes nothing.
         `FOLDER/@tree` stands for all keys that the folder could have.
         Needs the right `read` or `write` on each key. With `valueBase64`, it also finds the earlier
         versions of one key that have that value, and needs both rights.
@@ -2844,6 +2845,16 @@ components:
           properties:
             writeOnly: {type: array, items: {type: string}}
             versions: {type: array, items: {type: integer, format: int64}, description: The earlier versions that have `valueBase64`.}
+            shown:
+              type: array
+              items: {type: string}
+              description: "The keys that a schema marks with `writeOnly: false`."
+            passwords:
+              type: array
+              items: {type: string}
+              description: >-
+                The keys without a mark that look like passwords, by their name or by a kept value
+                that the caller may read. Mask them, too.
 
     Value:
       description: A value in JSON. At most one of the fields is set, and readers must handle both.

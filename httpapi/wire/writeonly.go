@@ -10,7 +10,9 @@ type WriteOnlyQuery struct {
 
 // WriteOnly answers a WriteOnlyQuery.
 type WriteOnly struct {
-	WriteOnly []string `json:"writeOnly"`          // the keys whose values should be masked
-	Versions  []uint64 `json:"versions,omitempty"` // that have WriteOnlyQuery.ValueBase64, the newest first
+	WriteOnly []string `json:"writeOnly"`           // the keys whose values should be masked
+	Shown     []string `json:"shown,omitempty"`     // those that a schema marks with writeOnly: false
+	Passwords []string `json:"passwords,omitempty"` // those without a mark whose name or kept values look like a password
+	Versions  []uint64 `json:"versions,omitempty"`  // that have WriteOnlyQuery.ValueBase64, the newest first
 	Read
 }

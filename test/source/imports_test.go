@@ -27,7 +27,7 @@ func imports() map[string][]string {
 		},
 		"cmd/fencekv/internal/migrate": {"cluster", "cluster/storage", "fsm", "snapshot", "internal/sys/datadir", "internal/sys/durable", "internal/state/epoch", "internal/state/format1", "internal/ops/local", "internal/sys/randomid", "internal/sys/platform"},
 
-		"httpapi":            {"internal/text/jsonerror", "internal/sys/worker", "cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/text/accessjson", "internal/state/accessinput", "internal/state/briefid", "internal/text/document", "internal/sys/envproxy", "internal/state/history", "internal/state/jobs", "internal/sys/randomid", "internal/sys/memory", "internal/state/rollouts", "internal/state/steering", "internal/state/storeid", "internal/trouble", "internal/text/shell"},
+		"httpapi":            {"internal/text/jsonerror", "internal/text/redact", "internal/sys/worker", "cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/text/accessjson", "internal/state/accessinput", "internal/state/briefid", "internal/text/document", "internal/sys/envproxy", "internal/state/history", "internal/state/jobs", "internal/sys/randomid", "internal/sys/memory", "internal/state/rollouts", "internal/state/steering", "internal/state/storeid", "internal/trouble", "internal/text/shell"},
 		"terraform":          {"fsm", "schema", "httpapi/wire", "internal/sys/randomid", "internal/text/shell"},
 		"console":            {"clients/javascript"},
 		"clients/javascript": {},

@@ -141,7 +141,7 @@ func TestWriteOnly(t *testing.T) {
 		p.see(texts...)
 		p.await(`!document.body.outerHTML.includes("hunter")`)
 	}
-	const note = "a schema marks it writeOnly"
+	const note = "it is a password or contains one"
 	p.see("hunter2")
 	n.Put(t, "_schema/db/@tree", `{"required":["host"],"properties":{"password":{"type":"string","writeOnly":true}}}`, nil)
 	hidden(note)

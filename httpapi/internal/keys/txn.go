@@ -189,12 +189,13 @@ func (h *Handlers) FindWriteOnly(w http.ResponseWriter, c *call.Call) error {
 	if err != nil {
 		return err
 	}
-	keys, err := h.Schemas.WriteOnly(c.Context(), state, body.Keys)
+	marks, err := h.Schemas.WriteOnly(c.Context(), state, body.Keys)
 	if err != nil {
 		return err
 	}
+	response := sortByMask(state, c.Who, body.Keys, marks)
+	response.Read = read
 	w.Header()[wire.HeaderOutcome] = call.Outcomes[wire.NotApplied]
-	response := &wire.WriteOnly{WriteOnly: keys, Read: read}
 	if body.ValueBase64 != nil {
 		response.Versions = findVersions(state, body.Keys[0], *body.ValueBase64)
 	}

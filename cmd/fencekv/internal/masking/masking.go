@@ -1,5 +1,5 @@
-// Package masking keeps the values that a schema marks as writeOnly out of what a command prints about
-// scripts and templates.
+// Package masking keeps passwords out of what a command prints about scripts and templates. Those are the values
+// that a schema marks as writeOnly, and what looks like a password in the keys without a mark.
 package masking
 
 import (
@@ -65,13 +65,22 @@ func (v *Values) Mask(ctx context.Context) *Mask {
 
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	maps.Copy(v.marked, found)
+	for key, isWriteOnly := range found {
+		if isWriteOnly {
+			v.marked[key] = true
+		}
+	}
 	m := &Mask{unsure: err != nil, expected: len(v.marked) > 0}
 	for name, data := range v.seen.Values(keys) {
 		if v.marked[name] {
 			m.secret = append(m.secret, value{name, data})
-		} else {
-			m.others = append(m.others, value{name, data})
+			continue
+		}
+		m.others = append(m.others, value{name, data})
+		if _, isShown := found[name]; !isShown {
+			for _, span := range redact.FindPasswords(name, data) {
+				m.secret = append(m.secret, value{name, data[span.Start:span.End]})
+			}
 		}
 	}
 	return m
@@ -81,7 +90,7 @@ func (v *Values) ask(ctx context.Context, keys []string) (map[string]bool, error
 	all := map[string]bool{}
 	for part := range slices.Chunk(keys, 4_000) { // so that the patience is for one call
 		ctx, cancel := context.WithTimeout(ctx, patience)
-		found, err := v.client.WriteOnly(ctx, part)
+		found, err := v.client.WriteOnlyMarks(ctx, part)
 		if cancel(); err != nil {
 			return all, err
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/text/document"
+	"github.com/fencekv/fencekv/internal/text/redact"
 )
 
 // Comparison has the differences between two stored trees.
@@ -19,7 +20,7 @@ type Comparison struct {
 	Prefix  string // of both trees; empty if they have different ones
 	Changes []tree.Change
 	Summary string // the last line
-	mask    mask
+	hidden  concealed
 	kinds   kindPair
 
 	hotfixes    map[string]*hotfix // only of a plan
@@ -38,7 +39,7 @@ func Compare(ctx context.Context, c *client.Client, from, to *trees.Tree) (*Comp
 		changes[i].Want.Position = term.Mark(change.Kind != tree.Delete, to.Prefix)
 	}
 	m, err := readMask(ctx, c, changes, from.Prefix, to.Prefix)
-	return &Comparison{Changes: changes, mask: m, kinds: kinds, Summary: fmt.Sprintf("%d different, %d only in %s, %d only in %s",
+	return &Comparison{Changes: changes, hidden: m.conceal(changes, from.Prefix, to.Prefix), kinds: kinds, Summary: fmt.Sprintf("%d different, %d only in %s, %d only in %s",
 		countKind(changes, tree.Update), countKind(changes, tree.Delete), from.Prefix, countKind(changes, tree.Add), to.Prefix)}, err
 }
 
@@ -65,7 +66,7 @@ func CompareKeys(ctx context.Context, c *client.Client, prefix string, keys []wi
 
 func newComparison(ctx context.Context, c *client.Client, prefix string, changes []tree.Change, kinds kindPair) (*Comparison, error) {
 	m, err := readMask(ctx, c, changes, prefix)
-	return &Comparison{Prefix: prefix, Changes: changes, mask: m, kinds: kinds, Summary: fmt.Sprintf("%d added, %d updated, %d deleted",
+	return &Comparison{Prefix: prefix, Changes: changes, hidden: m.conceal(changes, prefix), kinds: kinds, Summary: fmt.Sprintf("%d added, %d updated, %d deleted",
 		countKind(changes, tree.Add), countKind(changes, tree.Update), countKind(changes, tree.Delete))}, err
 }
 
@@ -85,12 +86,23 @@ func (c *Comparison) Show(ctx context.Context, a *cli.App, f *Flags) error {
 // ShowVersions prints and returns the change between two versions, which may be of two keys. Both trees have
 // theirs under the name of the first key, unless it is a delete.
 func ShowVersions(ctx context.Context, a *cli.App, c *client.Client, from, to *trees.Tree, keys ...string) ([]tree.Change, error) {
-	writeOnly, err := c.WriteOnly(ctx, keys)
+	marks, err := c.WriteOnlyMarks(ctx, keys)
 	if err != nil {
 		return nil, err
 	}
-	shown := &Comparison{mask: mask{keys[0]: len(writeOnly) > 0}, kinds: kindPair{from.Kinds, to.Kinds}}
+	shown := &Comparison{hidden: concealed{}, kinds: kindPair{from.Kinds, to.Kinds}}
 	shown.Changes = shown.kinds.compare(from.Values, to.Values)
+	for _, change := range shown.Changes {
+		for _, change.Key = range keys { // either name can make it a password
+			pair, isHidden := mask(marks).conceal([]tree.Change{change}, "")[change.Key]
+			if isHidden {
+				shown.hidden[keys[0]] = pair
+			}
+			if isHidden && (marks[change.Key] || redact.NamesPassword(change.Key)) {
+				break // all of it is hidden
+			}
+		}
+	}
 	d := &term.DiffText{Screen: a.ScreenOf(a.Stdout)}
 	for _, change := range shown.Changes {
 		shown.writeChange(d, change)

@@ -48,7 +48,7 @@ func (c *Comparison) print(a *cli.App, text *term.DiffText) error {
 	}
 	shown := make([]shownChange, 0, len(c.Changes))
 	for _, change := range c.Changes {
-		s := shownChange{Key: c.Prefix + change.Key, Kind: change.Kind, WriteOnly: c.mask[change.Key], Hotfix: c.hotfixes[change.Key]}
+		s := shownChange{Key: c.Prefix + change.Key, Kind: change.Kind, WriteOnly: c.hidden.has(change.Key), Hotfix: c.hotfixes[change.Key]}
 		s.ReplaceHotfix = c.replaceable[change.Key]
 		if change.Kind != tree.Add {
 			s.Have = showValue(change.Have, s.WriteOnly)

@@ -1,15 +1,18 @@
 package plans
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/internal/text/redact"
 )
 
-// mask has the keys of those changes whose values must not be shown, because a schema marks them as
-// writeOnly.
+// mask has what schemas say about the keys of changes. A key is true if it is writeOnly, false if it is marked to be
+// shown, and missing if it has no mark.
 type mask map[string]bool
 
 // readMask asks the store which changes to mask. One is masked if its key is writeOnly under any of the
@@ -21,21 +24,87 @@ func readMask(ctx context.Context, c *client.Client, changes []tree.Change, pref
 		for i, change := range changes {
 			keys[i] = prefix + change.Key
 		}
-		writeOnly, err := c.WriteOnly(ctx, keys)
+		writeOnly, err := c.WriteOnlyMarks(ctx, keys)
 		if err != nil {
 			return nil, cli.AsRefusal(err)
 		}
-		for key := range writeOnly {
-			m[key[len(prefix):]] = true
+		for key, isWriteOnly := range writeOnly {
+			m.add(key[len(prefix):], isWriteOnly)
 		}
 	}
 	return m, nil
 }
 
-// hide returns c as a diff shows it. Not even the length of a masked value remains.
-func (m mask) hide(c tree.Change) tree.Change {
-	if m[c.Key] {
-		c.Have.Data, c.Want.Data = []byte("(old value hidden: writeOnly)"), []byte("(new value hidden: writeOnly)")
+// add notes a mark. One that hides outweighs one that shows.
+func (m mask) add(key string, isWriteOnly bool) { m[key] = m[key] || isWriteOnly }
+
+// concealed has what a diff shows in place of the values of those changes that have a password.
+type concealed map[string]shownPair
+
+type shownPair struct{ have, want []byte }
+
+// conceal hides the values that are writeOnly, and the passwords in those without a mark. The keys are under each of
+// the prefixes. Not even the length of a password remains.
+func (m mask) conceal(changes []tree.Change, prefixes ...string) concealed {
+	shown := concealed{}
+	for _, c := range changes {
+		switch isWriteOnly, isMarked := m[c.Key]; {
+		case isWriteOnly:
+			shown[c.Key] = shownPair{[]byte("(old value hidden: writeOnly)"), []byte("(new value hidden: writeOnly)")}
+		case !isMarked:
+			old, next := findPasswords(c.Key, c.Have.Data, prefixes), findPasswords(c.Key, c.Want.Data, prefixes)
+			if old.spans != nil || next.spans != nil {
+				shown[c.Key] = shownPair{old.replace("old", next, "(hidden)"), next.replace("new", old, "(hidden)")}
+			}
+		}
+	}
+	return shown
+}
+
+func (s concealed) has(key string) bool {
+	_, found := s[key]
+	return found
+}
+
+// hide returns c as a diff shows it.
+func (s concealed) hide(c tree.Change) tree.Change {
+	if shown, found := s[c.Key]; found {
+		c.Have.Data, c.Want.Data = shown.have, shown.want
 	}
 	return c
+}
+
+// passwords are those in one value.
+type passwords struct {
+	value []byte
+	spans []redact.Span
+}
+
+func findPasswords(name string, value []byte, prefixes []string) passwords {
+	secret := prefixes[max(0, slices.IndexFunc(prefixes, func(prefix string) bool { return redact.NamesPassword(prefix + name) }))]
+	return passwords{value, redact.FindPasswords(secret+name, value)}
+}
+
+// replace returns the value without the passwords that the other side of its change lacks. side is old or new. The
+// passwords that both have become shared, or stay if that is empty.
+func (p passwords) replace(side string, other passwords, shared string) (text []byte) {
+	if p.spans == nil {
+		return p.value
+	}
+	inOther := map[string]bool{}
+	for _, span := range other.spans {
+		inOther[string(other.value[span.Start:span.End])] = true
+	}
+	end := 0
+	for _, span := range p.spans {
+		password, shown := string(p.value[span.Start:span.End]), "(hidden-"+side+")"
+		switch {
+		case inOther[password]:
+			shown = cmp.Or(shared, password)
+		case len(password) == len(p.value):
+			shown = "(" + side + " value hidden)"
+		}
+		text, end = append(append(text, p.value[end:span.Start]...), shown...), span.End
+	}
+	return append(text, p.value[end:]...)
 }

@@ -184,6 +184,11 @@ func (s *Saved) requestID(applied int, token uint64) string {
 
 func (s *Saved) mask() mask {
 	m := mask{}
+	for _, note := range s.file.Notes {
+		if key, isShown := strings.CutPrefix(note, shownNote); isShown {
+			m[key] = false
+		}
+	}
 	for _, c := range s.file.Changes {
 		if c.WriteOnly {
 			m[c.Key] = true
@@ -204,7 +209,9 @@ func (s *Saved) kinds() kindPair {
 }
 
 func (s *Saved) notes() []string {
-	notes := slices.DeleteFunc(slices.Clone(s.file.Notes), func(note string) bool { return strings.HasPrefix(note, saltNote) })
+	notes := slices.DeleteFunc(slices.Clone(s.file.Notes), func(note string) bool {
+		return strings.HasPrefix(note, saltNote) || strings.HasPrefix(note, shownNote)
+	})
 	for i, note := range notes {
 		notes[i] = term.Printable(note)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/redact"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -68,6 +69,10 @@ type planFile struct {
 // don't confirm a guessed password. It has no field, because 0.11.0 refuses a plan with a field that it doesn't
 // know.
 const saltNote = "salt of the checksum: "
+
+// shownNote begins a note with a key that looks like a password, and that its schema shows. A plan is also shown
+// without a cluster.
+const shownNote = "a schema shows the value of "
 
 type savedChange struct {
 	Key       string     `json:"key"` // without the prefix
@@ -152,7 +157,7 @@ func (p *Plan) Save(ctx context.Context, a *cli.App, path string, mode os.FileMo
 		return err
 	}
 	if secrets > 0 {
-		cli.Notef(a, "warning: the saved plan contains %s in plain text, so keep it secret\n", term.CountOf(secrets, "new writeOnly value"))
+		cli.Notef(a, "warning: the saved plan contains %s in plain text, so keep it secret\n", term.CountOf(secrets, "password"))
 	}
 	if path == "-" {
 		_, err := text.WriteTo(a.Stdout)
@@ -179,7 +184,7 @@ func (p *Plan) checkGuard(ctx context.Context) error {
 	return err
 }
 
-// file returns p as it is saved, and how many writeOnly values that contains.
+// file returns p as it is saved, and how many of its new values have a password.
 func (p *Plan) file(m mask, flags *Flags) (f planFile, secrets int) {
 	f = planFile{
 		Format: flags.Strategy.format(flags.TargetVersion), Store: p.Have.Store, Prefix: p.Have.Prefix, Revision: p.Have.Revision,
@@ -187,6 +192,17 @@ func (p *Plan) file(m mask, flags *Flags) (f planFile, secrets int) {
 	}
 	for _, c := range p.Changes {
 		saved := savedChange{Key: c.Key, Kind: c.Kind, WriteOnly: m[c.Key]}
+		old, next := findPasswords(c.Key, c.Have.Data, p.prefixes()), findPasswords(c.Key, c.Want.Data, p.prefixes())
+		_, isMarked := m[c.Key]
+		switch {
+		case saved.WriteOnly, old.spans == nil && next.spans == nil:
+		case isMarked:
+			f.Notes = append(f.Notes, shownNote+c.Key)
+		case redact.InSecretFolder(p.Want.Origin): // the saved plan won't know its source
+			saved.WriteOnly = true
+		default:
+			c.Have.Data = old.replace("old", next, "")
+		}
 		if c.Kind != tree.Add {
 			saved.Have = saveValue(c.Have, p.Have.Kinds[c.Key])
 		}
@@ -196,7 +212,8 @@ func (p *Plan) file(m mask, flags *Flags) (f planFile, secrets int) {
 		if saved.WriteOnly {
 			saved.Have.Value = wire.Value{}
 		}
-		if saved.WriteOnly && c.Kind != tree.Delete {
+		hasPassword := saved.WriteOnly || !isMarked && next.spans != nil
+		if hasPassword && c.Kind != tree.Delete {
 			secrets++
 		}
 		f.Changes = append(f.Changes, saved)

@@ -39,19 +39,25 @@ func (p *Plan) Show(ctx context.Context, a *cli.App, f *Flags) error {
 // readMask returns the keys that are writeOnly now, here or in the source, or were when the plan was saved.
 func (p *Plan) readMask(ctx context.Context) (_ mask, err error) {
 	if p.mask == nil {
-		prefixes := []string{p.Have.Prefix}
-		if p.Want.Origin != "" {
-			prefixes = append(prefixes, p.Want.Origin)
-		}
-		if p.mask, err = readMask(ctx, p.client, p.Changes, prefixes...); err == nil && p.saved != nil {
-			maps.Copy(p.mask, p.saved.mask())
+		if p.mask, err = readMask(ctx, p.client, p.Changes, p.prefixes()...); err == nil && p.saved != nil {
+			for key, isWriteOnly := range p.saved.mask() {
+				p.mask.add(key, isWriteOnly)
+			}
 		}
 	}
 	return p.mask, err
 }
 
+// prefixes returns the prefix of the plan, and that of its source if it is a copy.
+func (p *Plan) prefixes() []string {
+	if p.Want.Origin == "" {
+		return []string{p.Have.Prefix}
+	}
+	return []string{p.Have.Prefix, p.Want.Origin}
+}
+
 func (p *Plan) show(a *cli.App, m mask, f *Flags) error {
-	shown := &Comparison{Prefix: p.Have.Prefix, Changes: p.Changes, mask: m, kinds: kindPair{p.Have.Kinds, p.Want.Kinds}, hotfixes: p.hotfixes.byName()}
+	shown := &Comparison{Prefix: p.Have.Prefix, Changes: p.Changes, hidden: m.conceal(p.Changes, p.prefixes()...), kinds: kindPair{p.Have.Kinds, p.Want.Kinds}, hotfixes: p.hotfixes.byName()}
 	shown.replaceable = p.replaceableHotfixes()
 	if f.Revisions && p.Have.Revisions != nil {
 		shown.Changes = slices.Clone(p.Changes)
@@ -125,7 +131,7 @@ func (c *Comparison) writeChange(d *term.DiffText, change tree.Change) {
 	if change.Kind == tree.Update && change.Have.Equal(change.Want) {
 		d.Change(c.Prefix+change.Key, change) // only its heading, so there is nothing to hide
 	} else {
-		d.Change(c.Prefix+change.Key, c.mask.hide(change))
+		d.Change(c.Prefix+change.Key, c.hidden.hide(change))
 	}
 	c.kinds.write(d, change)
 	if h := c.hotfixes[change.Key]; h != nil && h.Verdict == revertsHotfix {

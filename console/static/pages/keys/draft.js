@@ -93,7 +93,7 @@ export class Draft {
     this.#text.required = this.#masked && !binary;
     this.#say(
       binary && `The value is binary (${bytes(source.bytes.length)}). A file can replace it. `,
-      this.#masked && "A schema marks the value writeOnly, so enter the whole new value.");
+      this.#masked && "The value is hidden, so enter the whole new value.");
   }
 
   #changeType() {

@@ -10,7 +10,7 @@ import { typeChanges } from "./valuetype.js";
 const MAX_ROWS = 2000;
 const MAX_CHARACTERS = 100_000;
 const SIGNS = { added: "+", removed: "−" };
-const MASKED = "The value is hidden, because a schema marks it writeOnly.";
+const MASKED = "The value is hidden, because it is a password or contains one.";
 
 /** Stands for a key that has no value and no history. */
 export const ABSENT = { deleted: true, revision: 0, version: 0, bytes: new Uint8Array(), text: "" };
@@ -28,7 +28,7 @@ export function decodeVersion(version) {
   return { ...version, bytes, text: textOf(bytes) };
 }
 
-/** Returns the set of those keys whose values a schema marks writeOnly. */
+/** Returns the set of those keys whose values are writeOnly or look like passwords. */
 export async function maskedKeys(client, keys) {
   return new Set(keys.length > 0 ? await client.writeOnly(keys) : []);
 }
