@@ -1,6 +1,7 @@
 package tree
 
 import (
+	"encoding/json"
 	"regexp"
 	"strings"
 
@@ -65,6 +66,12 @@ var envQuoted = regexp.MustCompile(`^[^=]*=[ \t]*(?s:'[^']*'|"(?:[^"\\]|\\.)*")`
 // envShellSyntax matches quotes, escapes, a command, or a second statement in a value without quotes.
 var envShellSyntax = regexp.MustCompile("[\"'\\\\`]|\\$\\(|[;&|][ \t]|;$")
 
+// isJSONCollection reports whether a value is a list or an object such as ["a","b"]. A shell would drop its quotes,
+// but dotenv libraries keep them, and nobody writes JSON to have it broken.
+func isJSONCollection(value string) bool {
+	return strings.ContainsAny(value[:1], "[{") && json.Valid([]byte(value))
+}
+
 const envUnclosed = "has no closing quote, or the file is cut off"
 
 // parseEnvValue reads a value, which can have several lines if it is quoted. It returns the lines
@@ -92,7 +99,7 @@ func parseEnvValue(from string, known envVariables) (value, left, problem string
 		if strings.HasPrefix(value, "“") || strings.HasPrefix(value, "‘") {
 			return "", "", "begins with a curly quote. Type straight quotes instead"
 		}
-		if envShellSyntax.MatchString(value) {
+		if envShellSyntax.MatchString(value) && !isJSONCollection(value) {
 			return "", "", "has a character with a special meaning in a shell: put the value in single quotes"
 		}
 		value, problem = known.expand(value)

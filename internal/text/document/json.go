@@ -40,6 +40,9 @@ func (n *Node) appendJSON(to []byte) []byte {
 // appendJSON appends what Value returns.
 func (k *Key) appendJSON(to []byte) []byte {
 	if !utf8.Valid(k.Data) {
+		if text := k.InUTF8(); utf8.Valid(text.Data) {
+			return text.appendJSON(to)
+		}
 		return append(base64.StdEncoding.AppendEncode(append(to, '"'), k.Data), '"')
 	}
 	if k.Type() == String {

@@ -25,12 +25,12 @@ type Key struct {
 }
 
 // Value returns what the key is in a document: nil, a bool, a string, a json.Number, a DateText, or a []any or
-// map[string]any of JSON. Bytes that are no text become a string in base64.
+// map[string]any of JSON. Bytes that are no text, not even by their charset, become a string in base64.
 //
 // The content type application/json decides first, then the kind. Without both, true, false and JSON's numbers
 // of up to 64 bits mean that, and all else is a string. So is a value that is not what it claims to be.
 func (k Key) Value() any {
-	if !utf8.Valid(k.Data) {
+	if k = k.InUTF8(); !utf8.Valid(k.Data) {
 		return base64.StdEncoding.EncodeToString(k.Data)
 	}
 	text := string(k.Data)

@@ -63,7 +63,8 @@ func parseJSON(text string) (any, error) {
 	}
 	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()
-	return decodeValid(d)
+	v, err := decodeValid(d)
+	return withNumbers(v), err
 }
 
 // decodeValid returns the next value of valid JSON. It refuses a name that an object has twice,
@@ -179,6 +180,8 @@ func plainData(v any, indented bool, depth int, scalar func(any) any) (_ any, er
 	switch v := v.(type) {
 	case json.Number, document.DateText:
 		return scalar(v), nil
+	case spelledZero:
+		return scalar(v.number()), nil
 	case string:
 		if !utf8.ValidString(v) {
 			return nil, errBinary

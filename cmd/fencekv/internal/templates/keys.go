@@ -1,7 +1,6 @@
 package templates
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -148,20 +147,8 @@ func (k *Keys) document(under ...string) (any, error) {
 	return document.Arrange(keys).Map(typedValue), nil
 }
 
-// wholeNumber is an integer of a document. Templates would take a json.Number for text: 0 would be true, and 10
-// less than 9.
-type wholeNumber int64
-
 // typedValue returns a key as the function document does.
-func typedValue(k *document.Key) any {
-	return document.MapUnclear(k.WithDates(), func(part any, _ uint64) any {
-		number, _ := part.(json.Number)
-		if whole, err := number.Int64(); err == nil && number != "-0" {
-			return wholeNumber(whole)
-		}
-		return part
-	})
-}
+func typedValue(k *document.Key) any { return withNumbers(k.WithDates()) }
 
 // explode returns keys as nested objects, with the names of their document. JSON values are decoded, and all
 // others are strings.

@@ -115,13 +115,14 @@ func (w *nullWatch) printAction(_ bool, place string, v any) string {
 	return text
 }
 
-// keyJSON returns the value of a key as JSON, with the types of export --typed.
+// keyJSON returns the value of a key as JSON, with the types of its document.
 func (k *Keys) keyJSON(name string) (string, error) {
 	v, err := k.value(name)
+	key := k.withKinds()[name].InUTF8()
 	switch {
 	case err != nil:
 		return "", err
-	case !utf8.Valid(v.Data):
+	case !utf8.Valid(key.Data):
 		return "", errBinary
 	case v.ContentType == wire.TypeJSON:
 		data, err := parseJSON(string(v.Data))
@@ -130,7 +131,6 @@ func (k *Keys) keyJSON(name string) (string, error) {
 		}
 		return toJSON(data, "")
 	}
-	key := k.withKinds()[name]
 	key.ContentType = ""
 	return toJSON(key.Plain(), "")
 }

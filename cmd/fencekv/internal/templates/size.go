@@ -34,6 +34,8 @@ func sizeOf(v any) (size int) {
 		return len(v)
 	case json.Number:
 		return len(v)
+	case spelledZero:
+		return len(v.number())
 	case document.DateText:
 		return len(v)
 	case listed:

@@ -23,7 +23,7 @@ func Load(ctx context.Context, a *cli.App, path string, keepNewline bool, limits
 		return nil, err
 	}
 	if path == "-" && len(data) == 0 {
-		cli.Notef(a, "fencekv: warning: the template on standard input is empty. Check the program before the pipe\n")
+		return nil, errors.New("the template on standard input is empty. Nothing was changed\nCheck the program before the pipe. For an empty file, use the template {{\"\"}}")
 	}
 	text, err := textfile.DecodeTemplate(name, data, keepNewline)
 	if err != nil {
@@ -34,7 +34,7 @@ func Load(ctx context.Context, a *cli.App, path string, keepNewline bool, limits
 	}
 	return within(ctx, limits, name, func(context.Context) (*template.Template, error) {
 		t, err := template.New(name).Option("missingkey=error").
-			Funcs(textFunctions()).Funcs(dataFunctions()).Funcs(envFunctions(a)).Funcs(new(Keys).functions()).
+			Funcs(textFunctions()).Funcs(dataFunctions()).Funcs(comparisons()).Funcs(envFunctions(a)).Funcs(new(Keys).functions()).
 			Parse(string(text))
 		if err != nil {
 			return nil, err

@@ -88,7 +88,7 @@ func printf(format string, args ...any) (string, error) {
 	}
 	for i, arg := range emptyNulls(args) {
 		switch arg.(type) {
-		case json.Number, wholeNumber:
+		case json.Number, wholeNumber, spelledZero:
 			args[i] = formattedNumber(textOf(arg))
 		}
 	}
@@ -180,7 +180,7 @@ func itemsOf(list any) (items []string, err error) {
 		return nil, nil
 	}
 	r := reflect.ValueOf(list)
-	if r.Kind() != reflect.Slice {
+	if r.Kind() != reflect.Slice || isNumber(list) {
 		return nil, errors.New("the value is not a list; make one with split or json")
 	}
 	for i := range r.Len() {
