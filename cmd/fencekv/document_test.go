@@ -63,7 +63,7 @@ func TestDocumentComesBackAsItWentIn(t *testing.T) {
 						t.Errorf("%s (-want +got):\n%s", reader, diff)
 					}
 				}
-				for _, again := range [][]byte{file, exported, fencekv(nil, "export", prefix, "--format", format)} {
+				for _, again := range [][]byte{file, exported, fencekv(nil, "export", prefix, "--typed=false", "--format", format)} {
 					fencekv(again, "diff", "-", prefix, "--format", format, "--prune", "--exit-code")
 				}
 			})

@@ -81,7 +81,7 @@ func TestConfiguration(t *testing.T) {
 	for range 3 {
 		s.says(0, "rollback to v1: too fast", "history", "app/web/limits/rps")
 		s.says(0, "admin", "history", "app/web/limits/rps")
-		s.says(0, "feature: new\nlimits:\n  rps: \"100\"\n", "export", "app/web/")
+		s.says(0, "feature: new\nlimits:\n  rps: 100\n", "export", "app/web/")
 		s.says(5, "stale_owner", "put", "app/web/name", "late", "--fence-token", "1")
 	}
 	s.says(0, "stale_owner", "decisions", "--resource", "app/web/")

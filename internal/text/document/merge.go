@@ -1,7 +1,7 @@
 package document
 
 // Merge returns the keys of the document that layers form, and the index of the layer that each comes from. Both
-// are by name. Files with overrides, templates, typed exports and the route for layers all use it.
+// are by name. Files with overrides, templates and the route for layers all use it.
 //
 //  1. A later key replaces an earlier one with the same name. A list is one key.
 //  2. Sections are merged name by name.

@@ -5,11 +5,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 
 	"github.com/spf13/cobra"
 
+	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
@@ -31,20 +31,17 @@ func ExportCommand(a *cli.App) *cobra.Command {
 		Short: "Write the keys under a prefix to a file",
 		Long: `Write the keys under a prefix as YAML, JSON, TOML, .env or .properties, all as
 of one revision. The name of FILE or --format says which. Without FILE they go
-to standard output. Pass --typed, or numbers and booleans become text.
+to standard output. Keys that expire are left out.
 
-With --prefix several times, export merges the prefixes as exec and render do:
-a key under a later one wins. --show-layers hides the values that a schema marks
-as writeOnly.
+With --prefix several times, export merges the prefixes as exec does: a key under
+a later one wins. --show-layers hides passwords.
 ` + help.Details + `
-apply reads the same bytes back, and with --typed the same types and names. JSON
-lists are written as lists, binary values as base64, and other content types
-beside their values. A .env or .properties file can hold none of these, and a
-null becomes empty there. A .env file is written for sh, and export warns of
-each value that python-dotenv or Node.js may read differently. --typed guesses
-only for keys without a recorded type. Unlike the document that programs get,
-an export has the keys that expire. It warns if it drops types or names.`,
-		Example:           "  fencekv export app/web/ web.yaml --typed\n  fencekv export --prefix app/defaults/ --prefix app/web/ --show-layers",
+apply reads the same bytes, types and names back. JSON lists are written as
+lists, binary values as base64, and other content types beside their values. A
+.env or .properties file can hold none of these, and a null becomes empty there.
+A .env file is written for sh, and export warns of each value that python-dotenv
+or Node.js may read differently.`,
+		Example:           "  fencekv export app/web/ web.yaml\n  fencekv export --prefix app/defaults/ --prefix app/web/ --show-layers",
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a), cli.CompleteFiles),
 		Args: func(cmd *cobra.Command, args []string) error {
 			if layers != nil && len(args) < 2 {
@@ -91,7 +88,7 @@ an export has the keys that expire. It warns if it drops types or names.`,
 				if showLayers {
 					return m.show(ctx, a, c.Client)
 				}
-				t = m.tree(typed)
+				t = m.tree()
 			default:
 				t, err = trees.ReadAt(ctx, c.Client, args[0], revision)
 			}
@@ -99,11 +96,13 @@ an export has the keys that expire. It warns if it drops types or names.`,
 				return err
 			}
 			if len(t.Leased) > 0 && !backup.IsGiven() { // a backup has them only for their past
-				maps.Copy(t.Values, t.Leased)
+				if len(t.Values) == 0 {
+					return fmt.Errorf("%w, other than keys that expire\nAn export leaves those out. To see them, run:\n  %s",
+						&client.NoKeysError{Prefix: args[0]}, a.Flags.Suggest("list --values", args[0]))
+				}
 				example := t.Leased.Keys()[0]
 				example = cmp.Or(term.Mark(len(layers) > 1, t.Leased[example].Position), args[0]) + example
-				cli.Notef(a, "warning: the export has %s with a TTL or a lease, such as %s. apply would keep such keys for ever if they have expired or changed by then\n",
-					term.CountOf(len(t.Leased), "key"), term.Printable(example))
+				cli.Notef(a, "note: left out %s with a TTL or a lease, such as %s\n", term.CountOf(len(t.Leased), "key"), term.Printable(example))
 			}
 			if len(t.Values) == 0 {
 				return noKeysAt(args[0], revision)
@@ -117,7 +116,7 @@ an export has the keys that expire. It warns if it drops types or names.`,
 			if err != nil {
 				return err
 			}
-			warnOfDroppedTypes(a, t, f, typed)
+			warnOfDroppedTypes(a, t, f)
 			if f == tree.Env {
 				for _, warning := range tree.EnvWarnings(t.Values) {
 					cli.Notef(a, "warning: %s\n", warning)
@@ -136,7 +135,7 @@ an export has the keys that expire. It warns if it drops types or names.`,
 		},
 	}
 	cmd.Flags().StringVar(&format, "format", "", "yaml, json, toml, env or properties")
-	cmd.Flags().BoolVar(&typed, "typed", false, "write values with their types and names")
+	cmd.Flags().BoolVar(&typed, "typed", true, "write values with their types and names; with =false, all are text")
 	cmd.Flags().StringArrayVar((*[]string)(&layers), "prefix", nil, "merge the keys under `PREFIX/`; repeatable, and later ones win")
 	cmd.Flags().BoolVar(&showLayers, "show-layers", false, "list each value with the prefix that it comes from, instead of a file")
 	mode.Define(cmd)

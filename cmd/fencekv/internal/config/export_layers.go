@@ -16,6 +16,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/redact"
 )
 
 // completeLayers makes both forms of export alike. Afterwards layers has all prefixes, and the returned arguments
@@ -79,19 +80,18 @@ func readLayers(ctx context.Context, c *client.Client, layers follow.Layers, rev
 	return all, nil
 }
 
-// tree returns the keys as if they were all under the last prefix. If typed, they are merged as a document.
-func (m *merged) tree(typed bool) *trees.Tree {
+// tree returns the keys as if they were all under the last prefix. As for exec, a key replaces only one with the same
+// name. One that expires replaces none, because an export leaves it out.
+func (m *merged) tree() *trees.Tree {
 	t := &trees.Tree{Prefix: m.layers.Top(), Values: tree.Tree{}, Leased: tree.Tree{}, Kinds: tree.Kinds{}, Revision: m.stored.Revision}
-	for name, v := range m.values {
-		k := m.stored.Keys[v.Position+name]
-		t.Add(name, v, k.Kind, k.Leased)
-	}
-	if typed {
-		kept := m.layers.Document(m.stored)
-		maps.DeleteFunc(t.Values, func(name string, _ tree.Value) bool {
-			_, isKept := kept[name]
-			return !isKept
-		})
+	for _, prefix := range m.layers {
+		for name, v := range (follow.Layers{prefix}).Values(m.stored) {
+			if k := m.stored.Keys[prefix+name]; k.Leased {
+				t.Leased[name] = v
+			} else {
+				t.Values[name], t.Kinds[name] = v, k.Kind
+			}
+		}
 	}
 	return t
 }
@@ -106,9 +106,9 @@ type layeredKey struct {
 	WriteOnly bool     `json:"writeOnly,omitempty"` // there is no value then
 }
 
-// readHidden returns the names that are writeOnly in any layer. But a layer in which every name is writeOnly,
-// such as one for passwords, hides only those that it has.
-func (m *merged) readHidden(ctx context.Context, c *client.Client) (map[string]bool, error) {
+// readHidden returns what to show for each name that is writeOnly in any layer, or has a password. But a layer in which
+// every name is writeOnly, such as one for passwords, hides only those that it has.
+func (m *merged) readHidden(ctx context.Context, c *client.Client) (map[string]string, error) {
 	const anyName = "a-name-that-no-schema-lists"
 	var keys []string
 	for _, prefix := range m.layers {
@@ -117,13 +117,19 @@ func (m *merged) readHidden(ctx context.Context, c *client.Client) (map[string]b
 			keys = append(keys, prefix+name)
 		}
 	}
-	writeOnly, err := c.WriteOnly(ctx, keys)
-	hidden := map[string]bool{}
-	for name := range m.values {
-		hidden[name] = slices.ContainsFunc(m.layers, func(prefix string) bool {
+	marks, err := c.WriteOnlyMarks(ctx, keys)
+	hidden := map[string]string{}
+	for name, v := range m.values {
+		isWriteOnly := slices.ContainsFunc(m.layers, func(prefix string) bool {
 			_, has := m.stored.Keys[prefix+name]
-			return writeOnly[prefix+name] && (has || !writeOnly[prefix+anyName])
+			return marks[prefix+name] && (has || !marks[prefix+anyName])
 		})
+		switch _, isMarked := marks[v.Position+name]; {
+		case isWriteOnly:
+			hidden[name] = "(hidden: writeOnly)"
+		case !isMarked && redact.FindPasswords(v.Position+name, v.Data) != nil:
+			hidden[name] = "(hidden)"
+		}
 	}
 	return hidden, err
 }
@@ -144,8 +150,8 @@ func (m *merged) show(ctx context.Context, a *cli.App, c *client.Client) error {
 				k.Overrides = append(k.Overrides, prefix)
 			}
 		}
-		shown := "(hidden: writeOnly)"
-		if k.WriteOnly = hidden[name]; !k.WriteOnly {
+		shown := hidden[name]
+		if k.WriteOnly = shown != ""; !k.WriteOnly {
 			k.Value, shown = wire.MakeValue(v.Data), term.ShortValue(v.Data)
 		}
 		keys, sheet.Rows = append(keys, k), append(sheet.Rows, []string{name, k.Layer, strings.Join(k.Overrides, ", "), k.Type, shown})

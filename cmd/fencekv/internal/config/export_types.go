@@ -10,18 +10,17 @@ import (
 	"github.com/fencekv/fencekv/internal/text/document"
 )
 
-// warnOfDroppedTypes warns if a copy that is made from an export of t would be another document.
-func warnOfDroppedTypes(a *cli.App, t *trees.Tree, f tree.Format, typed bool) {
-	onlyText := f == tree.Env || f == tree.Properties
-	if typed && !onlyText {
+// warnOfDroppedTypes warns if a format has only text, and a copy that is made from it would be another document.
+func warnOfDroppedTypes(a *cli.App, t *trees.Tree, f tree.Format) {
+	if f != tree.Env && f != tree.Properties {
 		return
 	}
 	var dropped []string
 	for name, v := range t.Values {
 		kind, _ := document.ParseKind(t.Kinds[name])
-		copied := trees.KeyOf(name, v, term.Mark(v.ContentType == "", string(document.String)))
-		if onlyText {
-			copied = document.Key{Data: []byte(v.Text())}
+		copied := document.Key{Data: []byte(v.Text())}
+		if document.IsCapitalBoolean(copied.Data) {
+			copied.Kind = string(document.Boolean)
 		}
 		if copied.Type() != trees.KeyOf(name, v, t.Kinds[name]).Type() || kind.Marks != 0 || kind.Joined != nil {
 			dropped = append(dropped, name)
@@ -30,10 +29,6 @@ func warnOfDroppedTypes(a *cli.App, t *trees.Tree, f tree.Format, typed bool) {
 	if dropped == nil {
 		return
 	}
-	advice := "add --typed"
-	if onlyText {
-		advice = "use --typed with YAML, JSON or TOML"
-	}
-	cli.Notef(a, "warning: the export drops the type or name of %s, such as %s. To keep them, %s\n",
-		term.CountOf(len(dropped), "key"), term.Printable(t.Prefix+slices.Min(dropped)), advice)
+	cli.Notef(a, "warning: the export drops the type or name of %s, such as %s. To keep them, use YAML, JSON or TOML\n",
+		term.CountOf(len(dropped), "key"), term.Printable(t.Prefix+slices.Min(dropped)))
 }
