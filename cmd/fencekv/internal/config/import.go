@@ -75,6 +75,7 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *plans.F
 	defer hide()
 	p, err := plans.New(ctx, c.Client, want, prefix, false)
 	if err != nil {
+		cli.NoteCauses(a, warnings)
 		return err
 	}
 	p.NoteOthers(ctx, a, f)

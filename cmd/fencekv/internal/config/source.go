@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -47,7 +48,8 @@ func parseSource(cmd *cobra.Command, args []string, f *plans.Flags) (s source, e
 	if s.stored, err = parseTreeName(s.name); err != nil {
 		return s, fmt.Errorf("--from-prefix: %w", err)
 	}
-	if err := cmp.Or(trees.ParsePrefix(s.prefix), cli.RefuseFlags(cmd, "--from-prefix", treefile.ParsingFlags...)); err != nil {
+	useless := slices.DeleteFunc(slices.Clone(treefile.ParsingFlags), func(name string) bool { return name == "expand" && f.ExpandsAnOverride() })
+	if err := cmp.Or(trees.ParsePrefix(s.prefix), cli.RefuseFlags(cmd, "--from-prefix", useless...)); err != nil {
 		return s, err
 	}
 	from := s.stored.prefix

@@ -51,9 +51,10 @@ type, unless you give --content-type. Empty input is refused, because the
 program that should have written it may have failed. For an empty value, give
 '' as the argument, or add --allow-empty.
 
-A key keeps its type if the text fits. See docs/configure/files.md.`,
+A key keeps its type if the text fits. Over a boolean, on, off, yes and no are
+booleans, and other words need --type string. See docs/configure/files.md.`,
 		Example: `  fencekv put app/web/rps 100
-  fencekv put app/web/tls false --type boolean
+  fencekv put app/web/tag 1.10 --type string
   fencekv put app/web/limits @limits.json --reason 'more traffic'
   fencekv put jobs/report done --fence-token "${TOKEN:?}"  # from acquire`,
 		Args:              cobra.ExactArgs(2),
@@ -125,7 +126,7 @@ func putWithoutTTL(a *cli.App, cmd *cobra.Command, p *typedPut, ifAbsent bool, c
 	if ifAbsent {
 		p.condition = client.Absent()
 	}
-	f.Before = p.prepare
+	f.Before = func(ctx context.Context, c *cli.Caller) error { return p.prepare(ctx, a, c) }
 	f.After = func(ctx context.Context, c *cli.Caller, w *client.Written) {
 		p.warnOfType(ctx, a, c, w.Revision, w.Created)
 	}

@@ -58,9 +58,9 @@ func fits(t document.Type, text []byte) bool {
 }
 
 // prepare chooses the kind. That takes a read, because a kind also says which slashes are part of the key's name.
-func (p *typedPut) prepare(ctx context.Context, c *cli.Caller) error {
+func (p *typedPut) prepare(ctx context.Context, a *cli.App, c *cli.Caller) error {
 	if p.stated == document.Unknown {
-		return nil
+		return p.keepMeaning(ctx, a, c)
 	}
 	p.kind = string(p.stated)
 	old, err := c.History(ctx, p.value.Name)
@@ -77,7 +77,7 @@ func (p *typedPut) prepare(ctx context.Context, c *cli.Caller) error {
 
 // send makes the write.
 func (p *typedPut) send(ctx context.Context, c *cli.Caller, options []client.WriteOption) (*client.Written, error) {
-	if p.stated == document.Unknown {
+	if p.kind == "" {
 		return p.sendPlain(ctx, c, options)
 	}
 	return p.sendTxn(ctx, c, options)

@@ -37,10 +37,8 @@ type typeChange struct {
 // warnOfType warns if programs may get the version at a revision with another type than the user expects. It
 // looks afterwards, because only the store knows what its schemas and its level make of a put.
 func (p *typedPut) warnOfType(ctx context.Context, a *cli.App, c *cli.Caller, revision uint64, created bool) {
-	// A key with a type shows whether the content type states another one.
-	statesType := document.Key{Data: []byte("true"), ContentType: p.value.ContentType}.Replacing(document.Key{Kind: string(document.Boolean)}).Type() != document.Boolean
 	isHarmless := created && p.stated == document.Unknown && (!p.spellsBoolean() || p.value.Type() == document.Boolean)
-	if statesType || isHarmless || strings.HasPrefix(p.value.Name, "_") {
+	if p.statesType() || isHarmless || strings.HasPrefix(p.value.Name, "_") {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, reviewTimeout)
@@ -58,6 +56,11 @@ func (p *typedPut) warnOfType(ctx context.Context, a *cli.App, c *cli.Caller, re
 	case change.before != document.Unknown && change.before != document.String && change.before != change.now:
 		cli.NoteLines(a, p.advice(a, head+", and was "+nameOf(change.before)+".", change.before, change))
 	}
+}
+
+// statesType reports whether the content type states a type. A key that has another one shows that.
+func (p *typedPut) statesType() bool {
+	return document.Key{Data: []byte("true"), ContentType: p.value.ContentType}.Replacing(document.Key{Kind: string(document.Boolean)}).Type() != document.Boolean
 }
 
 // advice returns a warning with the command that stores a type. It repeats no value but a boolean, because the
@@ -144,7 +147,15 @@ func (p *typedPut) readType(ctx context.Context, c *cli.Caller, version wire.Val
 	if err != nil {
 		return document.Unknown
 	}
-	switch keyOf(version, earlier.Value).Value().(type) {
+	return typeOfValue(keyOf(version, earlier.Value))
+}
+
+// typeOfValue returns the type that programs get for a key. Without its value, that is the recorded one.
+func typeOfValue(k document.Key) document.Type {
+	if k.Data == nil {
+		return k.Type()
+	}
+	switch k.Value().(type) {
 	case bool:
 		return document.Boolean
 	case json.Number:
@@ -152,7 +163,7 @@ func (p *typedPut) readType(ctx context.Context, c *cli.Caller, version wire.Val
 	case []any, map[string]any:
 		return document.JSON
 	}
-	return document.Unknown // a null is there to be replaced
+	return document.Unknown // a string, or a null, which is there to be replaced
 }
 
 func (p *typedPut) word() string { return string(bytes.ToLower(bytes.TrimSpace(p.value.Data))) }

@@ -77,8 +77,8 @@ func compareLayer(w treefile.Tree, have *trees.Tree, prune bool) (_ []tree.Chang
 	return changes, typed.Kinds, notes
 }
 
-// keepLeased drops the changes that would give a key that expires the value it has. An export has such keys,
-// and writing them back would keep a dead server listed for ever.
+// keepLeased drops the changes that would give a key that expires the value it has. A file from an earlier export
+// may have such keys, and writing them back would keep a dead server listed for ever.
 func keepLeased(w treefile.Tree, have *trees.Tree, changes []tree.Change) (_ []tree.Change, notes []string) {
 	if len(have.Leased) == 0 {
 		return changes, nil

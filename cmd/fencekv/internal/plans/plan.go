@@ -2,6 +2,7 @@
 package plans
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -119,7 +120,7 @@ func New(ctx context.Context, c *client.Client, w treefile.Tree, prefix string, 
 				return p, err
 			}
 		}
-		return p, treecheck.CheckSpelling(w, have, p.Changes)
+		return p, cmp.Or(treecheck.CheckSpelling(w, have, p.Changes), treecheck.CheckMeanings(w, have, p.Changes))
 	})
 	if err != nil {
 		return nil, err

@@ -141,8 +141,8 @@ func (r *reader) checkFormat() error {
 	switch format := cmp.Or(tree.Format(valueOf("format")), named); {
 	case format == "":
 		return r.errorAt("source", errors.New("the name of this file doesn't tell its format\nAdd a line such as format: yaml"))
-	case valueOf("expand") == "true" && format != tree.Env:
-		return r.errorAt("expand", errors.New("expand is only for a source that is a .env file\nFor the files of override, use expand-overrides"))
+	case valueOf("expand") == "true" && format != tree.Env && !r.Files.ExpandsAnOverride():
+		return r.errorAt("expand", errors.New("expand is only for .env files\nRemove this line. For the overrides of version 1, use expand-overrides"))
 	case valueOf("document") != "0" && format != tree.YAML && format != tree.Properties:
 		return r.errorAt("document", errors.New("document is only for YAML and properties\nRemove this line"))
 	}

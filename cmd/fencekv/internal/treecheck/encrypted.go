@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
@@ -15,6 +16,24 @@ import (
 
 // shownEncrypted is how many encrypted files get a warning each.
 const shownEncrypted = 10
+
+// checkEncrypted refuses to write a key from a file that SOPS has encrypted. WarnOfEncrypted has the way through.
+func checkEncrypted(w treefile.Tree, changes []tree.Change) error {
+	if w.Encrypted == nil {
+		return nil
+	}
+	isEncrypted := map[string]bool{}
+	for _, e := range w.Encrypted {
+		isEncrypted[cmp.Or(term.Mark(e.Path == "-", textfile.Stdin), e.Path)] = true
+	}
+	for _, c := range changes {
+		if file, _ := treefile.SplitPosition(c.Want.Position); isEncrypted[file] {
+			return fmt.Errorf("programs would get the ciphertext of %s, which SOPS has encrypted\n"+
+				"Decrypt it with sops exec-file. To store the encrypted file itself, use fencekv put. Nothing was changed", term.Printable(file))
+		}
+	}
+	return nil
+}
 
 // WarnOfEncrypted returns warnings for the files of w that SOPS has encrypted, each with a command that
 // stores the decrypted values. args are those of the running command. It also works on the tree that comes

@@ -20,7 +20,7 @@ func NoteKeptTypes(w treefile.Tree, prefix string, kept []string) []string {
 	if kept == nil {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s: looks like an export without --typed, so the stored type stays for %s. To store the file's types, add %s",
+	return []string{fmt.Sprintf("%s: looks like an export without types, so the stored type stays for %s. To store the file's types, add %s",
 		w.Name, describeKeys(prefix, kept), w.Wording.Set("record-kinds", ""))}
 }
 
@@ -48,11 +48,10 @@ const stateString = "For a string, write it once from YAML, JSON or TOML, or add
 
 // surprises says what programs get in each case.
 var surprises = map[treetypes.Surprise]string{
-	treetypes.IgnoredQuotes:  "a number or boolean despite the quotes. " + stateString,
-	treetypes.LostSpelling:   "a number that loses its spelling, as 1.10 becomes 1.1. " + stateString,
-	treetypes.CapitalBoolean: "a string, because only true and false in lower case are booleans",
-	treetypes.KeptString:     "true or false as a string, because the key keeps its type. For a boolean, use put --type boolean",
-	treetypes.LostType:       "a string where it had a number or boolean, because the new text is none",
+	treetypes.IgnoredQuotes: "a number or boolean despite the quotes. " + stateString,
+	treetypes.LostSpelling:  "a number that loses its spelling, as 1.10 becomes 1.1. " + stateString,
+	treetypes.KeptString:    "true or false as a string, because the key keeps its type. For a boolean, use put --type boolean",
+	treetypes.LostType:      "a string where it had a number or boolean, because the new text is none",
 }
 
 // WarnOfGuesses warns of the keys that treetypes.FindSurprises returns.

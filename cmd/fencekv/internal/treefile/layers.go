@@ -55,8 +55,22 @@ func (f Flags) ofOverride(path string) *Flags {
 		f.files, f.keepNewline = "", false
 	}
 	f.isOverride = true
-	f.expand = f.expandOverrides && f.mayHaveVariables(path)
+	f.expand = f.expandsOverrides() && f.mayHaveVariables(path)
 	return &f
+}
+
+// overridesFollowExpand reports whether --expand also covers the overrides. In a target of version 1 it never did.
+func (f *Flags) overridesFollowExpand() bool {
+	return f.TargetVersion != 1 && f.overridesFlag != nil && !f.overridesFlag.Changed
+}
+
+func (f *Flags) expandsOverrides() bool {
+	return f.expandOverrides || f.expand && f.overridesFollowExpand()
+}
+
+// ExpandsAnOverride reports whether --expand has a use even if the source has no variables.
+func (f *Flags) ExpandsAnOverride() bool {
+	return f.overridesFollowExpand() && slices.ContainsFunc(f.Overrides, f.mayHaveVariables)
 }
 
 // mayHaveVariables reports whether an override is a .env file, or a folder in which those are parsed.
@@ -69,11 +83,6 @@ func isEnvFile(path string) bool {
 	format, _ := tree.FormatOf(path)
 	info, err := os.Stat(path)
 	return format == tree.Env && (err != nil || !info.IsDir())
-}
-
-// adviseOnOverrides returns a line for the refusal of an --expand that may be meant for the overrides.
-func (f *Flags) adviseOnOverrides() string {
-	return term.Mark(len(f.Overrides) > 0 && !f.isOverride, "\nFor the files of "+f.wording().Name("override")+", use "+f.wording().Set("expand-overrides", ""))
 }
 
 // checkExclude refuses the patterns that can't be meant so, because the keys that they should protect would change.
@@ -152,10 +161,8 @@ func (w Tree) AllLayers() []Tree {
 	return w.Layers
 }
 
+// LayerOf returns the layer that a key comes from.
+func (w Tree) LayerOf(key string) Tree { return w.AllLayers()[w.Owner[key]] }
+
 // NameOf returns the name of the layer that a key comes from.
-func (w Tree) NameOf(key string) string {
-	if w.Layers == nil {
-		return w.Name
-	}
-	return w.Layers[w.Owner[key]].Name
-}
+func (w Tree) NameOf(key string) string { return w.LayerOf(key).Name }

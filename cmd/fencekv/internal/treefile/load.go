@@ -40,9 +40,9 @@ func loadDir(a *cli.App, path string, f *Flags) (t Tree, err error) {
 		return t, fmt.Errorf("--files %q must be values, sections or merged", f.files)
 	case f.keepNewline && files != tree.Values:
 		return t, fmt.Errorf("%s does not go with %s", f.wording().Name("keep-newline"), f.wording().Set("files", f.files))
-	case f.expand && files == tree.Values:
-		return t, fmt.Errorf("%s needs %s or %s, because other files are not parsed%s",
-			f.wording().Name("expand"), f.wording().Set("files", "sections"), f.wording().Set("files", "merged"), f.adviseOnOverrides())
+	case f.expand && files == tree.Values && !f.ExpandsAnOverride():
+		return t, fmt.Errorf("%s needs %s or %s, because other files are not parsed",
+			f.wording().Name("expand"), f.wording().Set("files", "sections"), f.wording().Set("files", "merged"))
 	case f.keepNewline:
 		files = tree.ExactValues
 	}
@@ -106,8 +106,8 @@ func loadFile(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 		return t, fmt.Errorf("%w\nGive the file such an ending%s", unknown, term.Mark(f.Target == "", ", or use --format"))
 	case f.document != 0 && format != tree.YAML && format != tree.Properties:
 		return t, errors.New("--document is only for YAML and properties")
-	case f.expand && format != tree.Env:
-		return t, errors.New("--expand is only for .env files" + f.adviseOnOverrides())
+	case f.expand && format != tree.Env && !f.ExpandsAnOverride():
+		return t, errors.New("--expand is only for .env files")
 	case format == formatConsul || format == formatEtcd:
 		imported, err := importTree(name, format, text, prefix, f)
 		imported.Encrypted = t.Encrypted
@@ -119,7 +119,7 @@ func loadFile(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 	case f.document <= 1 && format == tree.YAML && bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) && json.Valid(text):
 		format = tree.JSON // the parser of YAML refuses some of it, such as "\ud83d\ude00"
 	}
-	t.Format, t.Untyped = format, !HasTypes(format)
+	t.Format, t.Untyped, t.text = format, !HasTypes(format), text
 	reader := tree.Reader{Document: f.document, Expand: f.expand, Large: f.InParts, MaxEntries: f.MaxEntries(), Progress: progress}
 	if t.Tree, t.Kinds, err = reader.ParseKinds(name, format, text); errors.Is(err, tree.ErrFormat) {
 		err = fmt.Errorf("--format %w, or consul or etcd for an export", err)

@@ -21,6 +21,8 @@ type OtherMeaning struct {
 	// It has one of these.
 	Key     string // whose value has a variable
 	Profile int    // the number of a document that is only for a Spring profile
+
+	MayBeText bool // the value has only a $word, as passwords do, and no ${NAME}
 }
 
 // profileKey matches the keys with which Spring makes a document depend on a profile or a platform.
@@ -31,6 +33,10 @@ var (
 	variable = regexp.MustCompile(`\$[{A-Za-z_]`)
 	// literalStatement matches a statement of a .env file in which no reader replaces anything.
 	literalStatement = regexp.MustCompile(`^[^=]*=[ \t]*(?s:'|"(?:[^"\\$]|\\.|\$+(?:[^{A-Za-z_"\\$]|\\.))*\$*")`)
+
+	// These are like the two above, for the form ${NAME} alone.
+	bracedVariable    = regexp.MustCompile(`\$\{[A-Za-z_][^}]*\}`)
+	unbracedStatement = regexp.MustCompile(`^[^=]*=[ \t]*(?s:"(?:[^"\\$]|\\.|\$+(?:[^{"\\$]|\\.))*\$*")`)
 )
 
 // findOtherMeanings sets t.Meanings. It calls read only for the files that may have some.
@@ -71,7 +77,8 @@ func (t *Tree) findOtherMeanings(f *Flags, read func(file string) (tree.Format, 
 func (t *Tree) findVariables(file string, text []byte, keys map[int]string) {
 	for line := 1; len(text) > 0; line++ {
 		if key, found := keys[line]; found && !literalStatement.Match(text) {
-			t.Meanings = append(t.Meanings, OtherMeaning{File: file, First: line, Last: line, Line: line, Key: key})
+			mayBeText := !bracedVariable.Match(t.Tree[key].Data) || unbracedStatement.Match(text)
+			t.Meanings = append(t.Meanings, OtherMeaning{File: file, First: line, Last: line, Line: line, Key: key, MayBeText: mayBeText})
 		}
 		_, text, _ = bytes.Cut(text, []byte("\n"))
 	}
@@ -98,7 +105,7 @@ func (t *Tree) findProfiles(file string, format tree.Format, text []byte, lines 
 }
 
 // explainProfiles adds advice to the first mistake in or after a profile that repeats a key. Profiles
-// usually do, and then there is no plan to warn of them.
+// usually do, and then there is no plan whose refusal could name them.
 func (t Tree) explainProfiles(err error) {
 	details, _ := errors.AsType[textfile.Errors](err)
 	for i, mistake := range mistakesIn(err) {

@@ -37,3 +37,27 @@ func (t *Tree) markQuoted(read func(file string) (tree.Format, []byte)) {
 		}
 	}
 }
+
+// Lines has the lines of the files that IsBare has looked at. Its zero value is ready for use.
+type Lines struct{ byFile map[string][][]byte }
+
+// IsBare reports whether a layer is known to have a word without quotes.
+func (l *Lines) IsBare(layer Tree, word tree.Value) bool {
+	format := layer.FormatOf(word)
+	if format != tree.YAML && format != tree.Env {
+		return !HasTypes(format) // the others have quotes around each string, or none at all
+	}
+	file, line := SplitPosition(word.Position)
+	if l.byFile[file] == nil {
+		text := layer.text
+		if text == nil {
+			_, text = readAgain(file)
+		}
+		if l.byFile == nil {
+			l.byFile = map[string][][]byte{}
+		}
+		l.byFile[file] = bytes.Split(text, []byte("\n"))
+	}
+	bare := regexp.MustCompile(`[:=]\s*` + regexp.QuoteMeta(string(word.Data)) + `\s*($|[,}#])`)
+	return line > 0 && line <= len(l.byFile[file]) && bare.Match(l.byFile[file][line-1])
+}

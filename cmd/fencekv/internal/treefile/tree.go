@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
@@ -38,6 +39,9 @@ type Tree struct {
 	Sections   []ParsedFile // the files of a directory that are sections
 	Meanings   []OtherMeaning
 	Encrypted  []EncryptedFile
+
+	ExpandSetting string // that would replace its variables
+	text          []byte // of a single file, which may have been a pipe
 
 	// These are for the result of Merge.
 	Layers  []Tree
@@ -85,7 +89,8 @@ type Flags struct {
 	Target          string // the file that has set these flags, if any
 	TargetVersion   int    // of that file, or 0 without one
 	expandOverrides bool
-	isOverride      bool // these are the flags for a file of --override
+	overridesFlag   *pflag.Flag // of expandOverrides, which follows expand unless it is given
+	isOverride      bool        // these are the flags for a file of --override
 }
 
 // ParsingFlags are the flags that say how to parse FILE or DIR.
@@ -94,7 +99,7 @@ var ParsingFlags = []string{"format", "document", "expand", "files", "keep-newli
 func (f *Flags) DefineFormat(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.format, "format", "", "yaml, json, toml, env, properties, consul or etcd (default: from FILE)")
 	cmd.Flags().IntVar(&f.document, "document", 0, "in YAML or properties, read only the document with this `number` (default: all)")
-	cmd.Flags().BoolVar(&f.expand, "expand", false, "in a .env file, replace ${NAME} by the value that an earlier line sets")
+	cmd.Flags().BoolVar(&f.expand, "expand", false, "in each .env file, replace ${NAME} by the value that an earlier line sets")
 	cmd.Flags().StringVar(&f.files, "files", "", "`how` to read the files in DIR: as values (default), as sections named after them, or merged")
 	cmd.Flags().BoolVar(&f.keepNewline, "keep-newline", false, "in DIR, a value is its file byte for byte, with the newline at its end")
 }
@@ -105,9 +110,10 @@ func (f *Flags) Define(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.from, "from", "", "take the keys under this `prefix` from an export, and put them under PREFIX/")
 	cmd.Flags().StringArrayVar(&f.FromPrefix, "from-prefix", nil, "take the keys from `OTHER/` or OTHER/@REVISION in the store, instead of FILE")
 	cmd.Flags().StringArrayVar(&f.Overrides, "override", nil, "merge the keys of this `file` on top; repeatable, and later ones win")
-	cmd.Flags().BoolVar(&f.expandOverrides, "expand-overrides", false, "like --expand, for each --override that is a .env file")
+	cmd.Flags().BoolVar(&f.expandOverrides, "expand-overrides", false, "like --expand, but only for --override (default: as --expand)")
+	f.overridesFlag = cmd.Flags().Lookup("expand-overrides")
 	cmd.Flags().StringArrayVar(&f.exclude, "exclude", nil, "neither write nor delete the keys that match `PATTERN`; repeatable")
-	cmd.Flags().BoolVar(&f.recordKinds, "record-kinds", false, "store the types and names of the file, even for unchanged values or an export without --typed")
+	cmd.Flags().BoolVar(&f.recordKinds, "record-kinds", false, "store the types and names of the file, even for unchanged values or an export without types")
 	cmd.Flags().BoolVar(&f.InParts, "in-parts", false, "allow several transactions, for more than 4,000 changes or 4 MiB")
 }
 
@@ -125,6 +131,9 @@ func load(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 	t, err = loadPath(a, path, prefix, f)
 	t.RecordKinds, t.Wording = f.recordKinds, f.wording()
 	t.Strict, t.IsOverride, t.Exact = f.isStrict(), f.isOverride, f.keepNewline
+	if t.ExpandSetting = "expand"; f.isOverride && !f.overridesFollowExpand() {
+		t.ExpandSetting = "expand-overrides"
+	}
 	if t.Name = path; path == "-" {
 		t.Name = textfile.Stdin
 	}

@@ -25,7 +25,7 @@ func Choose(w treefile.Tree, have *trees.Tree) Choice {
 	if w.Origin != "" {
 		return copyKinds(w, have, values)
 	}
-	choice := keepTypes(w, have, values)
+	choice := keepTypes(w, have, withSwitches(w, have, values))
 	for key, v := range choice.Values {
 		before, exists := have.Values[key]
 		if !exists || !before.Equal(v) {

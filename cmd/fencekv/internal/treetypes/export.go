@@ -8,10 +8,10 @@ import (
 	"github.com/fencekv/fencekv/internal/text/document"
 )
 
-// Without --typed, export quotes all numbers, booleans and dates, and makes levels of all slashes. People edit such
+// With --typed=false, export quotes all numbers, booleans and dates, and makes levels of all slashes. People edit such
 // a file and apply it, and don't mean to turn their whole tree into strings.
 
-// isUntypedExport reports whether w is what export writes without --typed, perhaps with edits.
+// isUntypedExport reports whether w is what export writes with --typed=false, perhaps with edits.
 func isUntypedExport(w treefile.Tree, have *trees.Tree) bool {
 	return judgeFile(collectFile(w, have)) != typedFile
 }

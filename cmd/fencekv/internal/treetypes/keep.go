@@ -1,7 +1,6 @@
 package treetypes
 
 import (
-	"maps"
 	"sync"
 
 	"github.com/fencekv/fencekv/client/tree"
@@ -14,9 +13,9 @@ import (
 // Where a file states no type, a key keeps its own, as document.Key.Replacing says. The store would do the same,
 // but a plan must show it, and a cluster below level 4 lacks the rule.
 
-// keepTypes returns the values and kinds to write.
+// keepTypes returns the values and kinds to write. It changes values.
 func keepTypes(w treefile.Tree, have *trees.Tree, values tree.Tree) Choice {
-	choice := Choice{Values: maps.Clone(values), Kinds: tree.Kinds{}}
+	choice := Choice{Values: values, Kinds: tree.Kinds{}}
 	isExport := !w.RecordKinds && isUntypedExport(w, have)
 	sections := sync.OnceValue(func() document.Sections { return sectionsOf(have) })
 	for key, v := range values {
@@ -58,6 +57,7 @@ const (
 	statedType        typeCase = iota // the file means the type that it has
 	noStatedType                      // so the key keeps its own
 	statedContentType                 // the file spells it out, which outweighs a guess
+	capitalBoolean                    // False, for which the store would guess a string
 	habitualQuotes                    // many .env files quote everything, so that states nothing
 	protectingQuotes                  // without them, a .env file's 1.10 would become 1.1
 	exportedType                      // the export has dropped the recorded type, and the text still fits it
@@ -70,6 +70,9 @@ func judgeType(f writeFacts) typeCase {
 	case !hasType(f.stated):
 		if !hasType(f.stored) && f.plain.ContentType != f.value.ContentType {
 			return statedContentType
+		}
+		if !hasType(f.kept) && f.plain.ContentType == "" && document.IsCapitalBoolean(f.value.Data) {
+			return capitalBoolean
 		}
 		return noStatedType
 	case f.format == tree.Env: // quotes are all that it can state
@@ -104,6 +107,8 @@ func (f writeFacts) typeFor(c typeCase) (kind document.Kind, contentType string)
 		kind, contentType = f.stated, f.value.ContentType
 	case statedContentType:
 		kind.Type, contentType = document.String, f.value.ContentType
+	case capitalBoolean:
+		kind.Type = document.Boolean
 	case protectingQuotes:
 		kind.Type = document.String
 	case noStatedType, habitualQuotes, exportedType, exportedGuess, dateAsString: // like a plain write

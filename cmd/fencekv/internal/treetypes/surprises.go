@@ -15,12 +15,11 @@ import (
 type Surprise int
 
 const (
-	noSurprise     Surprise = iota
-	IgnoredQuotes           // "8" is a number
-	LostSpelling            // 1.10 becomes 1.1
-	CapitalBoolean          // True is a string
-	KeptString              // false is a string, because the key was one
-	LostType                // the new text of a number or boolean is none
+	noSurprise    Surprise = iota
+	IgnoredQuotes          // "8" is a number
+	LostSpelling           // 1.10 becomes 1.1
+	KeptString             // false is a string, because the key was one
+	LostType               // the new text of a number or boolean is none
 )
 
 // FindSurprises returns the changed keys for each case. kinds are those that the store will record.
@@ -71,8 +70,6 @@ func judgeSurprise(f guessFacts) Surprise {
 		return LostSpelling
 	case f.isQuoted && f.guess != f.readAs:
 		return IgnoredQuotes
-	case f.guess == document.String && f.isBooleanWord:
-		return CapitalBoolean
 	}
 	return noSurprise
 }
