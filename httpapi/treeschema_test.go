@@ -163,13 +163,14 @@ func TestTreeSchemaAndRights(t *testing.T) {
 // If this fails, somebody relies on a schema that checks nothing, or learns to ignore warnings.
 func TestSchemaWarnings(t *testing.T) {
 	s := newSiteAtLevel2(t)
+	for _, place := range []string{"@tree", "_jobs", "d/*/port", "e-*/@tree"} {
+		s.do("PUT", "/v1/kv/_schema/"+place, "{}").fails(wire.CodeSchemaInvalid)
+	}
 	s.transact("leaves/a=1", `objects/a={"b":1}`).is(200, wire.Applied)
 	for _, test := range [][3]string{
 		{"a", `{"type":"integer","maximun":1}`, `"/maximun" is not a keyword, so it has no effect. Did you mean "maximum"?`},
 		{"b/@tree", `{"properties":{"x":{"anyOf":[{"writeonly":true}]}}}`, `"/properties/x/anyOf/0/writeonly"`},
 		{"c/@tree", `{"port":{"type":"integer"}}`, `in "properties"`},
-		{"d/*/port", `{"type":"integer"}`, "* is an ordinary character"},
-		{"e-*/@tree", `{}`, "stands alone"},
 		{"leaves", `{"properties":{"a":{}}}`, "_schema/leaves/@tree"},
 		{"objects", `{"type":"object"}`, ""},
 		{"f/*/@tree", `{"form":true,"nullable":true,"x-ui":{"type":"a"},"properties":{"maximun":{"default":{"tpye":1}}}}`, ""},

@@ -2,6 +2,7 @@ package schema
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -184,7 +185,7 @@ func Concerns(node Node, op fsm.Op) bool {
 func (c *Checker) checkPut(work *budget, state *fsm.State, put *fsm.Put) *Error {
 	put.Schema = 0
 	if strings.HasPrefix(put.Key, fsm.SchemaPrefix) {
-		if refusal := checkTreeLevel(state, put.Key); refusal != nil {
+		if refusal := cmp.Or(checkPlace(put.Key), checkTreeLevel(state, put.Key)); refusal != nil {
 			return refusal
 		}
 		err := c.validators.use(work.ctx, func(v *validator) error {

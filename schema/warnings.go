@@ -35,18 +35,9 @@ func placeWarnings(state *fsm.State, key string, document any) (all []string) {
 	kind, hasKind := keywords["type"].(string)
 	path := strings.TrimPrefix(key, fsm.SchemaPrefix)
 	_, isTree := fsm.TreePattern(key)
-	isPartial := func(name string) bool { return name != "*" && strings.Contains(name, "*") }
 	switch {
-	case path == fsm.TreeSchemaName:
-		return []string{"a tree schema needs a prefix, as in _schema/app/@tree"}
-	case strings.HasPrefix(path, "_"):
-		return []string{"keys that begin with an underscore are never checked"}
-	case isTree && slices.ContainsFunc(strings.Split(path, "/"), isPartial):
-		return []string{"* matches any name only if it stands alone between two slashes"}
 	case isTree && hasKind && kind != "object":
 		return []string{"the keys of a tree form an object, so this type refuses them all"}
-	case !isTree && strings.Contains(path, "*"):
-		return []string{"* is an ordinary character here. It matches any name only in a tree schema, such as _schema/app/*/@tree"}
 	case !isTree && (kind == "object" || !hasKind && keywords["properties"] != nil) && !holdsObjects(state, path):
 		return []string{fmt.Sprintf("this schema is for an object, but checks each value alone. To check the document that the keys under %s/ form, store it as %s/%s",
 			path, key, fsm.TreeSchemaName)}
