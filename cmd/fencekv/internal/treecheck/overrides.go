@@ -15,16 +15,15 @@ func warnOfFolder(w, override treefile.Tree) []string {
 	if w.Strict || override.Dir == "" {
 		return nil
 	}
-	const advice = "A target of version 2 reads an override folder like its source"
 	if w.Dir == "" { // the source's files are no texts
 		for _, key := range override.Keys() {
 			if _, overrides := w.Tree[key]; !overrides && treefile.IsParsed(path.Base(key)) {
-				return []string{fmt.Sprintf("%s: warning: is stored as one text, so its settings override nothing. %s", override.FileOf(key), advice)}
+				return []string{fmt.Sprintf("%s: warning: is stored as one text, so its settings override nothing. Use --files merged, or a target of version 2", override.FileOf(key))}
 			}
 		}
 	}
 	if w.Exact && len(override.Tree) > 0 {
-		return []string{fmt.Sprintf("%s: warning: %s does not apply to this folder. %s", override.Name, w.Wording.Name("keep-newline"), advice)}
+		return []string{fmt.Sprintf("%s: warning: %s does not apply to this folder. In a target of version 2 it does", override.Name, w.Wording.Name("keep-newline"))}
 	}
 	return nil
 }
@@ -55,6 +54,6 @@ func warnOfRootedFile(override treefile.Tree, below []treefile.Tree) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("%s: warning: overrides nothing, because its keys go directly under the prefix, and those of %s under %s. "+
-		"Put its keys into that section, or give its folder as the override in a target of version 2",
+		"Put its keys into that section, or give its folder as the override",
 		override.Name, textfile.Quote(namesakes[0].Path), textfile.Quote(namesakes[0].Section))}
 }

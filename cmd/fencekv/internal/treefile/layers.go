@@ -48,11 +48,12 @@ func (w Tree) Merge(ctx context.Context, a *cli.App, prefix string, f *Flags) (T
 }
 
 // ofOverride returns f without the flags that describe the first file. The name of an override says its format.
-// Since version 2 of targets, a folder is read like the source.
+// A folder is read like the source, except in a target of version 1. Only version 2 also keeps its newlines.
 func (f Flags) ofOverride(path string) *Flags {
 	f.format, f.document, f.from = "", 0, ""
-	if !f.isStrict() {
-		f.files, f.keepNewline = "", false
+	f.keepNewline = f.keepNewline && f.isStrict()
+	if f.TargetVersion == 1 {
+		f.files = ""
 	}
 	f.isOverride = true
 	f.expand = f.expandsOverrides() && f.mayHaveVariables(path)
@@ -75,7 +76,7 @@ func (f *Flags) ExpandsAnOverride() bool {
 
 // mayHaveVariables reports whether an override is a .env file, or a folder in which those are parsed.
 func (f *Flags) mayHaveVariables(path string) bool {
-	return isEnvFile(path) || f.isStrict() && f.parsesFiles() && IsDir(path)
+	return isEnvFile(path) || f.TargetVersion != 1 && f.parsesFiles() && IsDir(path)
 }
 
 // isEnvFile goes by the name if there is no such file, so that Load can say what is wrong.

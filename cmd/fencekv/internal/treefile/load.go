@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"slices"
 	"sync/atomic"
 
 	"github.com/fencekv/fencekv/client/tree"
@@ -22,12 +23,13 @@ import (
 func loadPath(a *cli.App, path, prefix string, f *Flags) (Tree, error) {
 	info, err := os.Stat(path)
 	isDir := path != "-" && err == nil && info.IsDir()
+	mayBeForFolder := f.Target != "" || f.isOverride || slices.ContainsFunc(f.Overrides, IsDir)
 	switch {
 	case isDir && (f.format != "" || f.document != 0):
 		return Tree{}, fmt.Errorf("%s is a directory, but --format and --document are for one file\nTo parse the files in it, use --files sections or --files merged", path)
 	case isDir:
 		return loadDir(a, path, f)
-	case f.files != "" && f.Target == "" && (err == nil || path == "-"):
+	case f.files != "" && !mayBeForFolder && (err == nil || path == "-"):
 		return Tree{}, fmt.Errorf("--files is for a directory, and %s is none", path)
 	}
 	return loadFile(a, path, prefix, f)
