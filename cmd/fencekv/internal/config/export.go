@@ -33,8 +33,8 @@ func ExportCommand(a *cli.App) *cobra.Command {
 of one revision. The name of FILE or --format says which. Without FILE they go
 to standard output. Keys that expire are left out.
 
-With --prefix several times, export merges the prefixes as exec does: a key under
-a later one wins. --show-layers hides passwords.
+With --prefix several times, export merges the prefixes as exec does: a key
+under a later one wins. --show-layers hides passwords.
 ` + help.Details + `
 apply reads the same bytes, types and names back. JSON lists are written as
 lists, binary values as base64, and other content types beside their values. A
