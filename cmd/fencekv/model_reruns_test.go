@@ -85,6 +85,7 @@ var fixedReruns = map[string]func(*world){
 		w.holdUp(web.instances[0], 2*time.Second) // it misses the abort
 		w.mustRun(fmt.Sprintf("rollout abort %s --revision %d", good.layer, good.revision))
 		w.pass(time.Second)
+		w.locked(func() { good.flags = "--replace-hotfix color" })
 		w.rerun()
 		w.pass(noticedWithin)
 		w.check(func() {

@@ -31,6 +31,7 @@ type fleetChange struct {
 	overloads   bool          // the sickening value has its effect only once all instances of its victim have it
 	flaps       bool          // the sickening value only fails every second check
 	bake        time.Duration // zero for one that is just long enough
+	flags       string        // further ones for its command
 	spares      *instance     // that the bad value doesn't harm; may be nil
 	rotates     bool          // the value is the database's new password
 	merged      settings      // all files of the repository; nil unless CI applies them
@@ -296,7 +297,7 @@ func (w *world) startCommand(c *fleetChange) {
 	w.running.Go(func() {
 		defer m.kill()
 		app := &cli.App{Dial: m.dial, Stdin: strings.NewReader(c.file())}
-		code := w.execute(m.alive, principal, app, c, c.commandLine()+" --yes")
+		code := w.execute(m.alive, principal, app, c, c.commandLine()+" --yes "+c.flags)
 		w.locked(func() {
 			c.exited, c.code = true, code
 			if code != 0 && m.alive.Err() == nil {

@@ -20,7 +20,7 @@ type failure struct {
 	began, latest version // the keys with which it failed first and last
 
 	crashes  int
-	kills    int           // silent crashes with other keys right before it. They make a loop, but excuse no change
+	kills    int           // crashes right before it, silent ones or with the same values. They make a loop, but excuse no change
 	reported bool          // a process has said that it fails. An end without that may have been meant
 	rejected bool          // that was about its keys or its program, and not only about its health check
 	late     bool          // a process has crashed with keys with which it had been healthy
@@ -55,7 +55,7 @@ func (f *Fleet) noteFailure(i *instance, p *process) {
 		x = nil
 	}
 	if x == nil || !f.continues(x, p, began) || refused && f.isFirstRefusal(x, p, began) {
-		x = &failure{instance: i, first: p, began: began, kills: f.killsBefore(x, p)}
+		x = &failure{instance: i, first: p, began: began, kills: f.killsBefore(x, p, began)}
 		i.failures = append(i.failures, x)
 	} else if p.end != running {
 		x.longest = max(x.longest, p.lifetime(f.nowMs))
@@ -144,9 +144,13 @@ func (f *Fleet) follows(x *failure, p *process) bool {
 	return before == x.last && p.startMs-x.last.latestEndMs(f.nowMs) <= maxCrashInterval.Milliseconds()
 }
 
-// killsBefore returns failure.kills for the failure that begins with a process after x, which may be nil.
-func (f *Fleet) killsBefore(x *failure, p *process) int {
-	if x == nil || x.reported || x.crashes > 1 || !f.follows(x, p) || f.hasRecovered(x, p) {
+// killsBefore returns failure.kills for the failure that begins with a process and some keys after x, which may be nil.
+func (f *Fleet) killsBefore(x *failure, p *process, keys version) int {
+	if x == nil || !f.follows(x, p) || f.hasRecovered(x, p) {
+		return 0
+	}
+	wasKnown := x.reported || x.crashes > 1
+	if wasKnown && !f.past.isWrittenAgain(p.layers, x.latest, keys) {
 		return 0
 	}
 	return x.kills + x.crashes

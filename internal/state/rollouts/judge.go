@@ -35,7 +35,7 @@ type failureFacts struct {
 	failure *failure // only passed on
 
 	crashes   int
-	kills     int  // silent crashes with other keys right before it
+	kills     int  // as in failure
 	reported  bool // a process has said that it fails
 	late      bool // a process had been healthy with the keys with which it crashed
 	suspected bool // some change may be the cause
