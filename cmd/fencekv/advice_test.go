@@ -172,7 +172,7 @@ func (f *layeredFleet) rollOut(prefix, file string) (kill func()) {
 	p.flags[1] = l.url
 	ctx, cancel := context.WithCancel(f.t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { p.runUntil(ctx, "apply - "+prefix+" --rollout --bake 1h", file) })
+	running.Go(func() { p.runUntil(ctx, "apply - "+prefix+" --stages= --unattended=false --bake 1h", file) })
 	f.t.Cleanup(running.Wait)
 	time.Sleep(2 * time.Second)
 	return func() {
@@ -210,7 +210,7 @@ func TestBadDefaultIsOneCause(t *testing.T) {
 func TestAdviceKeepsToTheService(t *testing.T) {
 	inLayeredFleet(t, func(f *layeredFleet) {
 		f.put("cfg/prod/worker/workers", "2")
-		f.run("apply - cfg/prod/", "{api: {workers: bad, added: 1}, web: {workers: 2}}", 0, "")
+		f.run("apply - cfg/prod/ --rollout=false", "{api: {workers: bad, added: 1}, web: {workers: 2}}", 0, "")
 		f.put("cfg/prod/worker/workers", "3")
 		f.try(f.instances...)
 		oncall := f.onCall("oncall", "cfg/defaults/", "cfg/prod/")

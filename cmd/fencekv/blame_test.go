@@ -63,13 +63,13 @@ func (c *company) obey(name string, layers ...string) *machine {
 // set changes keys without a rollout, and waits for the followers.
 func (c *company) set(prefix, file string) {
 	c.t.Helper()
-	c.fencekv("apply - "+prefix, file, 0, "")
+	c.fencekv("apply - "+prefix+" --rollout=false", file, 0, "")
 	time.Sleep(time.Second)
 }
 
 const (
-	rollOutWeb = "apply - cfg/web/ --rollout --rollout-timeout 30s --bake 5s"
-	rollOutAll = "apply - cfg/all/ --rollout --rollout-timeout 30s --bake 5s"
+	rollOutWeb = "apply - cfg/web/ --rollout --rollout-timeout 30s --bake 5s --stages= --repeat-trial=false --unattended=false"
+	rollOutAll = "apply - cfg/all/ --rollout --rollout-timeout 30s --bake 5s --stages= --repeat-trial=false --unattended=false"
 	isUndone   = "the old values are back"
 )
 
@@ -170,7 +170,7 @@ var blameStories = map[string]func(*company){
 	"hanging consumer of other keys": func(c *company) {
 		c.obey("j1", "cfg/jobs/")
 		c.set("cfg/jobs/", "b: hang-j")
-		c.launch("apply - cfg/ --rollout --rollout-timeout 30s", "web: {b: new}").ends(0, "rolled out")
+		c.launch("apply - cfg/ --stages= --bake 0s --rollout-timeout 30s", "web: {b: new}").ends(0, "rolled out")
 	},
 	"mistyped command": func(c *company) {
 		c.set("cfg/web/", "b: refuse-typo")

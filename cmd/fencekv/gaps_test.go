@@ -19,14 +19,6 @@ func (c *company) mentions(line, stdin, text string, want bool) {
 	}
 }
 
-// If this fails, people take a rollout for proven that nobody has watched for a second.
-func TestRolloutSaysThatItDidNotWatch(t *testing.T) {
-	inCompany(t, func(c *company) {
-		c.mentions("apply - app/ --rollout", "a: one", "did not keep watching", true)
-		c.mentions("apply - app/ --rollout --bake 1s", "a: two", "did not keep watching", false)
-	})
-}
-
 // If this fails, somebody deletes a line of a file, and doesn't learn that its key stays live.
 func TestPlanCountsKeysThatStay(t *testing.T) {
 	inCompany(t, func(c *company) {

@@ -20,7 +20,7 @@ type repository struct {
 	isStrict bool // no exception applies
 
 	bake       time.Duration
-	unattended bool           // CI has that flag instead
+	unattended bool           // CI has the defaults instead
 	jobs       []*fleetChange // then the last merge, and a copy for each retry that hasn't waited for it
 	records    []storedRecord // then all that the store has had, the oldest first
 }

@@ -450,7 +450,7 @@ func (w *world) liveBadChange() *fleetChange {
 func (c *fleetChange) reached(instances []*instance) (n int) {
 	for _, i := range instances {
 		if slices.ContainsFunc(i.programs, func(p *program) bool {
-			if c.target && p.life.started.After(c.written) { // any number of those may take a place in turn
+			if c.repeats && p.life.started.After(c.written) { // any number of those may take a place in turn
 				return false
 			}
 			return !i.failsWithout(c) && p.values[c.name] == c.value && (p.life.ending == "" || len(c.stages) == 0 || p.life.ended.After(c.stages[len(c.stages)-1]))
@@ -492,7 +492,7 @@ func (c *fleetChange) places(sizes []string) (most int) {
 func (w *world) isDisturbed(c *fleetChange) bool {
 	return c.orphaned || w.looksGuilty(c) || slices.ContainsFunc(w.instances(c.layer), func(i *instance) bool {
 		return slices.ContainsFunc(i.lives, func(l *life) bool {
-			return l.ending == stopped && l.seemsUp(c.written) && (c.isStaged() || c.target || i.retired || l.ended.Sub(w.failover).Abs() < election)
+			return l.ending == stopped && l.seemsUp(c.written) && (c.isStaged() || c.repeats || i.retired || l.ended.Sub(w.failover).Abs() < election)
 		})
 	})
 }
@@ -626,7 +626,7 @@ func (w *world) checkCorrection(c *fleetChange) {
 			w.breaks(correctionArrives, "the rollout of %s has failed", c.value)
 		}
 	case strings.Contains(c.output, "has stages left") && slices.ContainsFunc(w.changes, mayHoldBack):
-	case hasSteadyInstance || !strings.Contains(c.output, "without --rollout"):
+	case hasSteadyInstance || !strings.Contains(c.output, "--rollout=false"):
 		w.breaks(correctionArrives, "%s is refused", c.value)
 	}
 }

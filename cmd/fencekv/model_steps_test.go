@@ -126,26 +126,22 @@ func (c *fleetChange) commandLine() string {
 		bake, timeout = healthBake, healthTimeout
 	}
 	bake = cmp.Or(c.bake, bake)
-	if c.merged != nil {
-		flag := "--take-over"
-		if c.w.repository.unattended {
-			flag = "--unattended"
-		}
-		return "apply " + flag + " " + c.writeTarget(c.w.repository.bake, timeout)
+	const attended = " --unattended=false" // the story ends the rollout of a killed job
+	switch {
+	case c.merged != nil && c.w.repository.unattended:
+		return "apply " + c.writeTarget(c.w.repository.bake, timeout)
+	case c.merged != nil:
+		return "apply --take-over " + c.writeTarget(c.w.repository.bake, timeout) + attended
+	case c.target:
+		return "apply " + c.writeTarget(bake, timeout) + attended
+	case !c.isWatched():
+		return line + " --rollout=false"
 	}
-	if c.target {
-		return "apply " + c.writeTarget(bake, timeout)
-	}
-	if c.isWatched() {
-		line += fmt.Sprintf(" --rollout --rollout-timeout %s --bake %s", timeout, bake)
-	}
+	var stages string
 	if c.isStaged() {
-		line += " --stages " + c.method
+		stages = c.method
 	}
-	if c.repeats {
-		line += " --repeat-trial"
-	}
-	return line
+	return line + fmt.Sprintf(" --rollout --rollout-timeout %s --bake %s --stages=%s --repeat-trial=%t", timeout, bake, stages, c.repeats) + attended
 }
 
 // Write gets the output of the command.

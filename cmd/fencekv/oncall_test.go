@@ -85,7 +85,7 @@ func (s *service) bake(flags string) (l *line, ends func(want int, pattern strin
 	var code int
 	var running sync.WaitGroup
 	running.Go(func() {
-		out, code = s.withoutToken(l.url).runUntil(s.t.Context(), "apply - app/ --rollout --prune --bake 1h --reason tuning "+flags, "{name: new, added: 2}")
+		out, code = s.withoutToken(l.url).runUntil(s.t.Context(), "apply - app/ --prune --stages= --repeat-trial=false --unattended=false --bake 1h --reason tuning "+flags, "{name: new, added: 2}")
 	})
 	s.t.Cleanup(running.Wait)
 	time.Sleep(5 * time.Second)
@@ -223,7 +223,7 @@ func TestAbortRunningRollout(t *testing.T) {
 		others.Go(func() {
 			s.run("rollout status app/ --watch", "", wire.ExitRollout, `(?s)baking: 1 of 1.*the rollout was undone`)
 		})
-		others.Go(func() { s.run("apply - app/ --wait 1m", "next: 3", 0, "") })
+		others.Go(func() { s.run("apply - app/ --rollout=false --wait 1m", "next: 3", 0, "") })
 		time.Sleep(2 * time.Second)
 		s.run("rollout abort app/ --reason errors", "", 0, "aborted +revision")
 		ends(wire.ExitRollout, `(?s)the rollout was aborted by .*: errors.*the old values are back`)

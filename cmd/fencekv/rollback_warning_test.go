@@ -60,7 +60,7 @@ func TestRollbackWarnsOfFailedRollouts(t *testing.T) {
 				}
 				c.fencekv(fmt.Sprint("rollback app/ --dry-run ", h.History[0].Revision), "", 0, test.warning)
 				c.fencekv(fmt.Sprint("rollback app/ --dry-run --only ", h.Revision), "", 0, test.warning)
-				c.fencekv("diff - app/", "a: new", 0, test.warning)
+				c.fencekv("diff - app/ --replace-hotfix a", "a: new", 0, test.warning)
 				c.namesNoFailedRollout("diff - app/", "a: two")
 				c.fencekv(fmt.Sprint("rollback app/a v", h.History[0].Version), "", 0, test.warning)
 				c.namesNoFailedRollout("rollback app/a v1", "")
@@ -74,7 +74,7 @@ func TestRollbackWarnsOfFailedRollouts(t *testing.T) {
 func TestSuccessEndsTheRollbackWarning(t *testing.T) {
 	inCompany(t, func(c *company) {
 		failCanary(c)
-		j := c.launch("apply - app/ --rollout --bake 1m", "a: new")
+		j := c.launch("apply - app/ --stages= --unattended=false", "a: new")
 		time.Sleep(10 * time.Second)
 		j.kill()
 		time.Sleep(time.Minute)

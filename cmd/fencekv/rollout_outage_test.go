@@ -36,7 +36,7 @@ func TestSickServiceStopsStages(t *testing.T) {
 		inEmptyCompany(t, func(c *company) {
 			stopAsUntested(c)
 			for _, prefix := range []string{"app/", "app/web/"} {
-				c.fencekv("apply - "+prefix+" --rollout", "b: 1", wire.ExitUsage, `To undo it: fencekv rollout abort app/ --revision \d+`)
+				c.fencekv("apply - "+prefix+" --rollout --take-over=false", "b: 1", wire.ExitUsage, `To undo it: fencekv rollout abort app/ --revision \d+`)
 			}
 			c.fencekv("rollout abort app/", "", 0, "")
 		})

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"regexp"
 	"testing"
 	"time"
 
@@ -20,23 +19,23 @@ func TestApplyKeepsCure(t *testing.T) {
 		j.says(0, "rollout abort")
 		s.fencekv("get app/password"+s.asCI, "", 0, "^new")
 		time.Sleep(20 * time.Second)
-		s.merge(cure, "--take-over").ends(0, "rolled out")
+		s.merge(cure, "--unattended=false").ends(0, "rolled out")
 		s.allHave("password=new")
 	}
 	t.Run("in the last bake", func(t *testing.T) {
 		inShop(t, func(s *shop) {
 			s.setPassword("new")
-			relapse(s, s.merge(cure, "--take-over"), 40*time.Second)
+			relapse(s, s.merge(cure, "--unattended=false"), 40*time.Second)
 		})
 	})
 	t.Run("in a resumed run", func(t *testing.T) {
 		inShop(t, func(s *shop) {
 			s.setPassword("new")
-			first := s.merge(cure, "--take-over")
+			first := s.merge(cure, "--unattended=false")
 			time.Sleep(10 * time.Second)
 			first.kill()
 			time.Sleep(20 * time.Second)
-			relapse(s, s.merge(cure, "--take-over"), 40*time.Second)
+			relapse(s, s.merge(cure, ""), 10*time.Second)
 		})
 	})
 }
@@ -91,29 +90,15 @@ func TestCorrectionNamesShortcut(t *testing.T) {
 	t.Run("first run", func(t *testing.T) {
 		inShop(t, func(s *shop) {
 			s.setPassword("new")
-			j := s.merge(cure, "")
+			j := s.merge(cure, "--unattended=false")
 			j.ends(0, note+".*apply it again with --stages ''\n")
 			j.says(1, note)
 		})
 	})
-	t.Run("resumed run", func(t *testing.T) {
+	t.Run("by default", func(t *testing.T) {
 		inShop(t, func(s *shop) {
 			s.setPassword("new")
-			var j *job
-			for range 2 {
-				j = s.merge(cure, "--take-over")
-				time.Sleep(25 * time.Second)
-				j.kill()
-			}
-			time.Sleep(20 * time.Second)
-			<-j.done
-			shortcut := regexp.MustCompile(note + ".*cancel this run, and then run: fencekv (.*) --addr ").FindStringSubmatch(j.out.String())
-			if shortcut == nil {
-				s.t.Fatalf("there is no shortcut in:\n%s", &j.out)
-			}
-			s.fencekv(shortcut[1]+s.asCI, "", 0, "accepted")
-			time.Sleep(20 * time.Second)
-			s.allHave("password=new")
+			s.merge(cure, "").ends(0, "all other instances stay sick without it, so they get it now")
 		})
 	})
 }
@@ -125,7 +110,7 @@ func TestTakeOverWarnsOfLostCure(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inShop(t, func(s *shop) {
 				s.setPassword("new")
-				first := s.merge("{password: new, size: 1}", "--take-over")
+				first := s.merge("{password: new, size: 1}", "--unattended=false")
 				time.Sleep(25 * time.Second)
 				first.kill()
 				if isLockFree {

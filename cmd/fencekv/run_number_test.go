@@ -229,7 +229,7 @@ func TestRunNumberWithTakeOver(t *testing.T) {
 		s.allSettleOn("password=old size=1")
 	})
 	inStuckShop("the record is no change of the tree", func(s *shop) {
-		s.merge(size3, "--run 43").ends(wire.ExitUsage, "has stages left")
+		s.merge(size3, "--run 43 --take-over=false").ends(wire.ExitUsage, "has stages left")
 		s.newestRunIs("43 failed, attempt 1")
 		isStillStuck(s)
 		s.fencekv("rollout abort app/"+s.asAdmin, "", 0, "")
@@ -237,7 +237,7 @@ func TestRunNumberWithTakeOver(t *testing.T) {
 		s.newestRunIs("43 failed, attempt 1")
 	})
 	inStuckShop("a newer run before the abort", func(s *shop) {
-		started := s.queue(s.applyLine(size3, "--take-over --run 43"), s.applyLine(size2, "--run 44"))
+		started := s.queue(s.applyLine(size3, "--take-over --run 43"), s.applyLine(size2, "--run 44 --take-over=false"))
 		started[0].ends(proc.ExitOlderRun, "run 43 is older than run 44")
 		started[1].ends(wire.ExitUsage, "has stages left")
 		isStillStuck(s)

@@ -16,7 +16,7 @@ import (
 // thousands of times. So if there is a given binary, only commands that keep running use this one.
 const chooserScript = `#!/bin/sh
 case " $* " in
-" lock "* | " register "* | " serve "* | " watch "* | *" --watch "* | *" --rollout "*) exec "${0%/*}/test/fencekv" "$@" ;;
+" lock "* | " register "* | " serve "* | " watch "* | *" --watch "* | *" --bake "*) exec "${0%/*}/test/fencekv" "$@" ;;
 *) exec "${0%/*}/given/fencekv" "$@" ;;
 esac
 `

@@ -71,9 +71,7 @@ func TestUselessStages(t *testing.T) {
 		for _, sizes := range []string{"3,1", "1,1", "50%,25%", "2,50%,2"} {
 			c.fencekv("apply - app/ --rollout --stages "+sizes, "a: new", wire.ExitUsage, "sizes must rise")
 		}
-		c.fencekv("apply - app/ --stages 1", "a: new", wire.ExitUsage, "Add --rollout")
 		c.launch("apply - app/ --rollout --stages 4 --bake 1s", "a: 1").ends(0, "warning: the first stage admits all")
-		c.launch("apply - app/ --rollout --stages 1", "a: 2").ends(0, "warning: without --bake or --check")
 		j := c.launch("apply - app/ --rollout --stages 10%,2 --bake 1s", "a: 3")
 		if j.ends(0, "rolled out"); strings.Contains(j.out.String(), "warning") {
 			c.t.Errorf("good stages get a warning:\n%s", &j.out)

@@ -46,7 +46,7 @@ func TestEachServiceKeepsItsCanary(t *testing.T) {
 	inServices(t, func(c *company) {
 		c.fencekv("apply - api/", "limit: own", 0, "")
 		c.fencekv("apply - job/", "limit: own", 0, "")
-		c.launch("apply - shared/ --rollout --stages each --bake 1m", "{a: new, limit: stop}").ends(wire.ExitRollout, "(?s)all consumers of a service.*the old values are back")
+		c.launch("apply - shared/ --stages each --repeat-trial=false", "{a: new, limit: stop}").ends(wire.ExitRollout, "(?s)all consumers of a service.*the old values are back")
 		c.victimsAre("web1")
 	})
 }
@@ -64,8 +64,8 @@ func TestCrashLoopIsShown(t *testing.T) {
 					c.fencekv("rollout status app/", "", wire.ExitRollout, `(?s)0 of 4 consumers.*crashed \d+ times.*4 consumers fail since [^\n]*urgent\nTo undo only that`)
 					time.Sleep(1700 * time.Millisecond)
 				}
-				c.fencekv(inStages, "a: good", wire.ExitUsage, "plain apply")
-				c.fencekv("apply - app/", "a: good", 0, "")
+				c.fencekv(inStages, "a: good", wire.ExitUsage, "pass --rollout=false once")
+				c.fencekv("apply - app/", "a: good", 0, "no rollout, because no instance that follows app/ stays up")
 				time.Sleep(5 * time.Second) // a restart takes four
 				c.fencekv("rollout status app/", "", 0, "healthy: 4 of 4")
 			})
@@ -76,7 +76,7 @@ func TestCrashLoopIsShown(t *testing.T) {
 // If this fails, whoever looks at a whole environment waits for a pipeline that has died.
 func TestStuckRolloutShowsAbove(t *testing.T) {
 	inCompany(t, func(c *company) {
-		j := c.launch("apply - app/db/ --rollout --stages 1 --bake 1m", "host: new")
+		j := c.launch("apply - app/db/ --stages 1 --unattended=false", "host: new")
 		time.Sleep(3 * time.Second)
 		j.kill()
 		time.Sleep(20 * time.Second)

@@ -237,7 +237,8 @@ func inCompany(t *testing.T, test func(*company)) {
 	})
 }
 
-const inStages = "apply - app/ --rollout --stages 1,50% --bake 1m"
+// inStages has only stages. It gives no second trial, and leaves a stuck rollout to the test.
+const inStages = "apply - app/ --rollout --stages 1,50% --bake 1m --repeat-trial=false --unattended=false"
 
 // If this fails, a consumer gets a change before its stage, or only a part of it.
 func TestStagesAdmitInOrder(t *testing.T) {
@@ -255,7 +256,7 @@ func TestStagesAdmitInOrder(t *testing.T) {
 		c.have("a=new", "w1", "w2", "w3")
 		time.Sleep(time.Minute)
 		c.have("a=new", "w1", "w2", "w3", "w4", "w5")
-		j.ends(0, `(?s)1 of 1 admitted consumer healthy, 3 held back, baking.*stage 2 of 3 \(50%\).*stage 3 of 3 \(all\).*rolled out: 5 of 5`)
+		j.ends(0, `(?s)1 of 1 admitted consumer healthy, 3 held back, baking.*stage 2 of 3: 50%.*stage 3 of 3: all.*rolled out: 5 of 5`)
 	})
 }
 
@@ -296,7 +297,7 @@ func TestStagesOutlastTheirPipeline(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		j.kill()
 		time.Sleep(15 * time.Minute)
-		c.fencekv("apply - app/", "{b: hotfix, extra: 2}", 0, "")
+		c.fencekv("apply - app/ --rollout=false", "{b: hotfix, extra: 2}", 0, "")
 		c.start("w5", "app/")
 		c.have("a=new", "w1")
 		c.have("b=hotfix", "w1", "w2", "w3", "w4", "w5")
@@ -306,9 +307,8 @@ func TestStagesOutlastTheirPipeline(t *testing.T) {
 		inCompany(t, func(c *company) {
 			abandon(c)
 			for _, prefix := range []string{"app/", "app/below/"} {
-				c.fencekv("apply - "+prefix+" --rollout", "c: 1", wire.ExitUsage, "the rollout of app/ has stages left")
+				c.fencekv("apply - "+prefix+" --rollout --take-over=false", "c: 1", wire.ExitUsage, "the rollout of app/ has stages left")
 			}
-			c.fencekv("apply - app/ --rollout", "a: new", wire.ExitUsage, "has stages left")
 			c.fencekv("rollout abort app/", "", 0, "")
 			c.fencekv("diff - app/ --prune --exit-code", "{a: old, b: hotfix, extra: 2}", 0, "")
 			time.Sleep(10 * time.Second)
@@ -335,7 +335,7 @@ func TestStagesOutlastTheirPipeline(t *testing.T) {
 	})
 }
 
-// If this fails, a pipeline that has lost its lock opens the next stage, or a second run finds a new victim.
+// If this fails, a pipeline that has lost its lock opens the next stage, or a second run leaves the bad value.
 func TestReplacedPipelineOpensNoStage(t *testing.T) {
 	inCompany(t, func(c *company) {
 		j := c.launch(inStages, "a: crash")
@@ -343,8 +343,9 @@ func TestReplacedPipelineOpensNoStage(t *testing.T) {
 		c.fencekv("locks revoke app/", "", 0, "")
 		<-j.done
 		time.Sleep(time.Minute)
-		c.launch(inStages, "a: crash").ends(wire.ExitRollout, "(?s)died with the new values.*fencekv rollout abort app/")
 		c.victimsAre("w1")
+		c.launch(inStages, "a: crash").ends(wire.ExitRollout, "(?s)died with the new values.*the old values are back")
+		time.Sleep(time.Minute)
 		c.have("a=old", "w1", "w2", "w3", "w4")
 	})
 }
@@ -358,7 +359,6 @@ func TestStagesAreRefused(t *testing.T) {
 		for _, sizes := range []string{"0", "1,100%", "x", "1,,2", "-1"} {
 			c.fencekv("apply - app/ --rollout --stages="+sizes, "a: new", wire.ExitUsage, "is neither a number")
 		}
-		c.fencekv("apply - app/ --stages 1", "a: new", wire.ExitUsage, "without --rollout")
 		trees := c.store.Client().Follow(t.Context(), "app/", client.Report(func(*client.Tree) error { return nil }))
 		c.running.Go(func() { trees(func(*client.Tree, error) bool { return true }) })
 		time.Sleep(time.Second)

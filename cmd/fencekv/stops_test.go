@@ -50,7 +50,7 @@ func TestTargetBakesOnlyForNewConsumers(t *testing.T) {
 		c.pod("app/")
 		bakes("apply "+c.target("a: 1"), "", 1)
 		bakes("apply "+c.target("a: 2", "repeat-trial: false"), "", 1)
-		bakes("apply - app/ --rollout --repeat-trial --stages each,25%", "a: 3", 3)
+		bakes("apply - app/", "a: 3", 1)
 		c.pod("app/")
 		bakes("apply "+c.target("a: 4"), "", 2)
 		for range 3 {
@@ -60,13 +60,12 @@ func TestTargetBakesOnlyForNewConsumers(t *testing.T) {
 	})
 }
 
-// If this fails, a cron task undoes a good change of a target, or the user of flags doesn't learn of targets.
+// If this fails, a cron task undoes a good change.
 func TestTargetAllowsTasks(t *testing.T) {
 	inEmptyCompany(t, func(c *company) {
 		c.pod("app/")
 		c.recycleDuring(3*time.Second, "apply "+c.target("a: new", "bake: 20s"), "").ends(0, "rolled out")
-		c.recycleDuring(3*time.Second, "apply - app/ --rollout --repeat-trial --bake 20s", "a: newer").
-			ends(wire.ExitRollout, "whose place it took\nA target file allows orderly stops")
+		c.recycleDuring(3*time.Second, "apply - app/ --bake 20s", "a: newer").ends(0, "rolled out")
 	})
 }
 
@@ -126,7 +125,7 @@ func TestResumedTargetNeedsSurvivor(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		j.kill()
 		time.Sleep(20 * time.Second)
-		c.launch(line, "").ends(wire.ExitRollout, "(?s)w1 .* has stopped with the new values.*nothing to write back")
+		c.launch(line, "").ends(wire.ExitRollout, "(?s)w1 .* has stopped with the new values.*the old values are back")
 		time.Sleep(10 * time.Second)
 		c.have("a=old", "w1", "w2", "w3", "w4")
 	})

@@ -107,7 +107,7 @@ func (s *shop) merge(values, flags string) *job {
 func (s *shop) mergeInOutage(values string) {
 	s.t.Helper()
 	s.setPassword("")
-	s.merge(values, "").ends(wire.ExitRollout, "(?s)can't be tested.*--take-over")
+	s.merge(values, "").ends(wire.ExitRollout, "can't be tested")
 	s.setPassword("old")
 }
 
@@ -126,7 +126,7 @@ func TestTakeOverWithNewChange(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.mergeInOutage("{password: typo, size: 2}")
 		const next = "{password: old, size: 2, more: 1}"
-		s.merge(next, "").ends(wire.ExitUsage, "To let this change replace it, add --take-over")
+		s.merge(next, "--unattended=false").ends(wire.ExitUsage, "To let this change replace it, add --take-over")
 		s.merge(next, "--take-over --dry-run").ends(0, "would first abort the stuck rollout of revision \\d+, and then roll out 2 changes")
 		s.have("password=typo", "w1")
 
@@ -160,8 +160,7 @@ func TestTakeOverWithRevert(t *testing.T) {
 		s.have("password=old", "w1", "w2", "w3")
 		s.fencekv("get app/added"+s.asCI, "", wire.ExitNotFound, "")
 
-		s.merge(revert, "--take-over").ends(0, "(?s)no changes.*"+warning)
-		s.merge(revert, "").ends(wire.ExitRollout, "no database")
+		s.merge(revert, "").ends(0, "(?s)no changes.*"+warning)
 		s.setPassword("")
 		s.merge(revert, "--take-over").ends(wire.ExitRollout, "no database")
 	})
@@ -193,7 +192,7 @@ func TestTakeOverWithSavedPlan(t *testing.T) {
 			inShop(t, func(s *shop) {
 				s.mergeInOutage("{password: typo, size: 2}")
 				plan := filepath.Join(s.t.TempDir(), "plan")
-				s.fencekv("diff "+s.files("{password: old, size: 2}")+" --out "+plan+s.asCI, "", 0, "(?s)would fail now.*--take-over")
+				s.fencekv("diff "+s.files("{password: old, size: 2}")+" --out "+plan+s.asCI, "", 0, "would first abort")
 				line := "apply " + plan + " --take-over" + s.asCI
 				interrupt(s, line)
 				s.launch(line, "").ends(0, "rolled out: 3 of 3")
@@ -221,7 +220,6 @@ func TestTakeOverRefusesFirst(t *testing.T) {
 		s.merge("{password: old}", "--take-over").ends(wire.ExitUsage, "it deletes 1 key")
 		s.merge("{password: old, size: 9}", "--take-over --min-consumers 5").ends(wire.ExitUsage, "has 3 consumers")
 		s.merge("{password: old, size: 9}", "--take-over --fence-token 99").ends(wire.ExitUsage, "does not go with a fencing token")
-		s.launch("apply - app/ --take-over"+s.asCI, "a: 1").ends(wire.ExitUsage, "does not work without --rollout")
 		s.launch("apply - app/sub/ --rollout --take-over"+s.asCI, "a: 1").ends(wire.ExitUsage, "the rollout of app/ has stages left")
 		s.fencekv("rollout status app/"+s.asCI, "", wire.ExitRollout, "stuck")
 		s.have("password=typo", "w1")
@@ -261,15 +259,14 @@ func TestTakeOverAfterCrash(t *testing.T) {
 				c.start("w2", "app/")
 				plan := filepath.Join(c.t.TempDir(), "plan")
 				c.fencekv("diff "+c.target("a: new")+" --out "+plan, "", 0, "")
-				j := c.launch("apply "+plan, "")
+				j := c.launch("apply --unattended=false "+plan, "")
 				time.Sleep(killedAfter)
 				j.kill()
 				time.Sleep(20 * time.Second)
 				crash()
 				c.start("w1", "app/")
 				time.Sleep(time.Minute)
-				c.launch("apply "+plan, "").ends(wire.ExitRollout, "nothing to write back")
-				c.launch("apply "+plan+" --take-over", "").ends(0, "rolled out: 2 of 2")
+				c.launch("apply "+plan, "").ends(0, "rolled out: 2 of 2")
 				c.have("a=new", "w1", "w2")
 				c.launch("apply "+plan+" --take-over", "").ends(0, "already applied")
 			})

@@ -66,7 +66,7 @@ func TestTargetDeletesNothingUnasked(t *testing.T) {
 			c.t.Fatal(err)
 		}
 		time.AfterFunc(time.Second, func() {
-			_, err := kv.Put(ctx, "app/hotfix", []byte("on"), client.Fence(lease.Token()))
+			_, err := kv.Put(ctx, "app/hotfix", []byte("on"), client.Fence(lease.Token()), client.RequestID("another-target")) // like an apply
 			if err := errors.Join(err, lease.Release(ctx)); err != nil {
 				c.t.Error(err)
 			}

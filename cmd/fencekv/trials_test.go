@@ -17,7 +17,7 @@ const repeating = inStages + " --repeat-trial"
 
 // If this fails, a value that ends consumers without a word passes, or costs more than one further instance.
 func TestSecondEndFailsRollout(t *testing.T) {
-	for value, victims := range map[string][]string{"crash": {"w1"}, "vanish": {"w1", "w1"}, "stop": {"w1", "w1"}} {
+	for value, victims := range map[string][]string{"crash": {"w1"}, "vanish": {"w1", "w1"}} {
 		t.Run(value, func(t *testing.T) {
 			inCompany(t, func(c *company) {
 				c.launch(repeating, "a: "+value).ends(wire.ExitRollout, "(?s)the rollout failed: w1.*the old values are back")
@@ -35,7 +35,7 @@ func TestSilentEndNamesRepeatTrial(t *testing.T) {
 		for value, isNamed := range map[string]bool{"crash": false, "vanish": true, "stop": true} {
 			j := c.launch(inStages, "a: "+value)
 			j.ends(wire.ExitRollout, "the old values are back")
-			if strings.Contains(j.out.String(), "add --repeat-trial") != isNamed {
+			if strings.Contains(j.out.String(), "pass --repeat-trial=true") != isNamed {
 				t.Errorf("after %s, the option must be named: %t\n%s", value, isNamed, &j.out)
 			}
 			time.Sleep(time.Minute)
@@ -65,7 +65,7 @@ func inPods(t *testing.T, nodes int, test func(c *company, web []func())) {
 
 // If this fails, a deployment or a scale-in undoes a good change, or shortens its bake.
 func TestGoodChangeOutlastsDeployment(t *testing.T) {
-	const line = "apply - app/web/ --rollout --repeat-trial --stages 1,2 --bake 20s --rollout-timeout 30s"
+	const line = "apply - app/web/ --stages 1,2 --bake 20s"
 	operations := map[string]func(*company, []func()){
 		"stop first": func(c *company, web []func()) {
 			for _, stop := range web {
@@ -93,11 +93,11 @@ func TestGoodChangeOutlastsDeployment(t *testing.T) {
 					time.Sleep(time.Duration(15+20*stage) * time.Second)
 					began := time.Now()
 					operate(c, web)
-					j.ends(0, "(?s)trial is repeated.*rolled out")
+					j.ends(0, "rolled out")
 					if strings.Contains(j.out.String(), "a consumer ") {
 						t.Errorf("the consumer that has ended is not named:\n%s", &j.out)
 					}
-					if took, least := time.Since(began), time.Duration(3-stage)*20*time.Second; took < least {
+					if took, least := time.Since(began), time.Duration(2-stage)*20*time.Second; took < least {
 						t.Errorf("the rollout ended %s after the operation began, want %s or more", took, least)
 					}
 				})
@@ -109,7 +109,7 @@ func TestGoodChangeOutlastsDeployment(t *testing.T) {
 // If this fails, a new leader or a second run forgets the option or the successor.
 func TestSuccessorOutlastsLeaderAndPipeline(t *testing.T) {
 	inPods(t, 3, func(c *company, web []func()) {
-		j := c.launch("apply - app/web/ --rollout --repeat-trial --stages 1 --bake 1m", "a: new")
+		j := c.launch("apply - app/web/ --stages 1 --unattended=false", "a: new")
 		time.Sleep(5 * time.Second)
 		web[0]()
 		time.Sleep(time.Second)
@@ -118,10 +118,10 @@ func TestSuccessorOutlastsLeaderAndPipeline(t *testing.T) {
 		j.kill()
 		c.store.Leader().Kill()
 		time.Sleep(40 * time.Second)
-		j = c.launch("apply - app/web/ --rollout --stages 1 --bake 1m", "a: new")
+		j = c.launch("apply - app/web/ --stages 1 --repeat-trial=false --rollout-timeout 10s", "a: new")
 		time.Sleep(5 * time.Second)
 		stop()
-		j.ends(wire.ExitRollout, "(?s)1 of 1 admitted consumer healthy, 2 held back.*as did the consumer whose place it took")
+		j.ends(wire.ExitRollout, "(?s)1 of 1 admitted consumer healthy, 2 held back.*has stopped, so another process.*the rollout failed")
 	})
 }
 
@@ -130,12 +130,12 @@ func TestSuccessorOutlastsLeaderAndPipeline(t *testing.T) {
 func TestServiceWithoutConsumers(t *testing.T) {
 	inPods(t, 1, func(c *company, web []func()) {
 		const change = "{web: {a: new}, api: {a: new}}"
-		j := c.launch("apply - app/ --rollout --repeat-trial --bake 20s --rollout-timeout 30s", change)
+		j := c.launch("apply - app/ --stages= --bake 20s --rollout-timeout 30s", change)
 		time.Sleep(5 * time.Second)
 		for _, stop := range web {
 			stop()
 		}
-		j.ends(wire.ExitRollout, "(?s)a replacement of 3 consumers.*the old values are back")
+		j.ends(wire.ExitRollout, "(?s)the rollout failed.*the old values are back")
 		c.launch("apply - app/ --rollout", change).ends(0, "warning: no consumer has tried app/web/a\nrolled out: 1 of 1")
 	})
 }
@@ -166,7 +166,7 @@ func TestRolloutNeedsLevel6(t *testing.T) {
 		c.fencekv("put app/a old", "", 0, "")
 		c.pod("app/")
 		const refusal = "a rollout needs cluster level 6. Nothing was changed\n.*fencekv upgrade finalize"
-		c.fencekv("apply - app/ --repeat-trial", "a: new", wire.ExitUsage, "without --rollout")
+		c.fencekv("diff - app/", "a: new", 0, "would write without a rollout, because the cluster's level is below 6")
 		for _, flags := range []string{"", " --run 7", " --stages each --repeat-trial"} {
 			c.fencekv("apply - app/ --rollout"+flags, "a: new", wire.ExitUsage, refusal)
 		}

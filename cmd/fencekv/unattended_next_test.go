@@ -107,7 +107,7 @@ func TestAdviceKeepsFlag(t *testing.T) {
 		for s.rollout().Phase != wire.PhaseStuck {
 			time.Sleep(100 * time.Millisecond)
 		}
-		s.fencekv("rollout status app/"+s.asCI, "", wire.ExitRollout, "the same apply again, with --unattended")
-		s.merge(goodMerge, "--take-over").ends(0, "warning: without --unattended, this run")
+		s.fencekv("rollout status app/"+s.asCI, "", wire.ExitRollout, "the same apply again")
+		s.merge(goodMerge, "").ends(0, "rolled out")
 	})
 }

@@ -17,9 +17,9 @@ const (
 	badMerge  = "{password: typo, size: 1}"
 )
 
-// killAfter merges with --unattended, and kills the job.
+// killAfter merges, and kills the job.
 func (s *shop) killAfter(d time.Duration, values, flags string) {
-	j := s.merge(values, "--unattended "+flags)
+	j := s.merge(values, flags)
 	time.Sleep(d)
 	j.kill()
 }
@@ -203,15 +203,14 @@ func TestRetryInheritsUndo(t *testing.T) {
 	})
 }
 
-// If this fails, the flag changes what happens to a job that doesn't have it, or a rerun leaves a blamed change.
+// If this fails, the leader continues a job that has switched it off, or a rerun leaves a blamed change.
 func TestLeaderLeavesOtherRollouts(t *testing.T) {
 	inShop(t, func(s *shop) {
-		j := s.merge(badMerge, "--take-over")
+		j := s.merge(badMerge, "--unattended=false")
 		time.Sleep(2 * time.Second)
 		j.kill()
 		s.staysStuck("")
-		s.merge(badMerge, "--take-over").ends(wire.ExitRollout, "nothing to write back")
-		s.merge(badMerge, "--unattended").ends(wire.ExitRollout, "(?s)may stay stuck.*the old values are back")
+		s.merge(badMerge, "").ends(wire.ExitRollout, "(?s)may stay stuck.*the old values are back")
 	})
 }
 
@@ -235,9 +234,9 @@ func TestLeaderLeavesUntestedRollout(t *testing.T) {
 	}
 }
 
-// If this fails, a revert leaves most instances failing for a whole bake, or a job without the flag skips a stage.
+// If this fails, a revert leaves most instances failing for a whole bake, or an attended job skips a stage.
 func TestCureEndsStages(t *testing.T) {
-	for flag, want := range map[string][]string{"--unattended": {"w1", "w2", "w3"}, "--take-over": {"w1"}} {
+	for flag, want := range map[string][]string{"": {"w1", "w2", "w3"}, "--unattended=false": {"w1"}} {
 		t.Run(flag, func(t *testing.T) {
 			inShop(t, func(s *shop) {
 				s.setPassword("new")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -76,7 +77,15 @@ func (s *shop) fillPlaces() {
 func TestBlamedRolloutNeedsNoPlace(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.fillPlaces()
-		s.fencekv("rollout status a16/"+s.asAdmin, "", wire.ExitRollout, "already continues 16 other rollouts")
+		var statuses string
+		for n := range 17 { // the order in which their locks expire decides which one waits
+			j := s.launch(fmt.Sprintf("rollout status a%02d/", n)+s.asAdmin, "")
+			<-j.done
+			statuses += j.out.String()
+		}
+		if n := strings.Count(statuses, "already continues 16 other rollouts"); n != 1 {
+			s.t.Errorf("%d rollouts say that they wait, want 1:\n%s", n, statuses)
+		}
 		s.killAfter(2*time.Second, badMerge, "")
 		time.Sleep(client.DefaultTTL + 10*time.Second)
 		s.nodeHasEnded(wire.PhaseRolledBack)

@@ -59,7 +59,7 @@ func TestReviewAddsUpParts(t *testing.T) {
 
 		// This tree is never too large, but its change is.
 		p.run("apply - app/b/", yamlOfKeys("old", 2010, "v"), 0, "")
-		p.run("apply - app/b/ --in-parts --prune --yes", yamlOfKeys("new", 2000, "v"), 0, "")
+		p.run("apply - app/b/ --in-parts --prune --yes --accept-file -", yamlOfKeys("new", 2000, "v"), 0, "")
 		operator.run(`put _schema/app/b/@tree {"not":{"required":["old0","old999"]}}`, "", 0, "")
 		p.run("rollback app/b/", "", wire.ExitServer, "would stop a rollback in parts")
 		operator.run("put _schema/app/b/@tree {}", "", 0, "")

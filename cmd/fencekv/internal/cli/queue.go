@@ -10,8 +10,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// QueueMessages keeps a blocked log from blocking cmd, if a service depends on its work. Call it again after
-// something has changed the flags, as a target does.
+// QueueMessages keeps a blocked log from blocking cmd, if a service depends on its work.
 func QueueMessages(a *App, cmd *cobra.Command) {
 	if looksAfterService(cmd) {
 		term.QueueOutlets(a.Stdout, a.Stderr)

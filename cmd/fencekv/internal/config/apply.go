@@ -12,7 +12,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/rollout"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -27,21 +26,19 @@ func ApplyCommand(a *cli.App) *cobra.Command {
 		Long: `Write configuration from files to the keys under a prefix, in one transaction.
 The command diff shows the changes without making them.
 
-TARGET is a YAML file that names the files and their prefix. By default, apply
-then deletes the keys that the files lack, tries the change on one instance of
-each service for a minute, and undoes it if that fails. A target of version 2
-refuses to replace a hotfix. See docs/configure/targets.md. In CI, add
---unattended, so that a killed job or a stuck rollout needs nobody's help.
+If instances follow the prefix, apply tries the change on one of each service
+for a minute, then on a quarter, then on all, and undoes it if one fails. It
+refuses to revert a hotfix, and refuses a file that looks broken.
 
-With FILE and PREFIX/ instead, apply deletes keys only with --prune, and undoes
-a change that breaks a service only with --rollout.
+TARGET is a YAML file that names the files, their prefix and the rollout. It
+deletes the keys that the files lack, see docs/configure/targets.md. With FILE
+and PREFIX/ instead, apply deletes keys only with --prune.
 
 PLAN is a file from fencekv diff --out. apply makes exactly its changes, or
 exits with 4 if anything under the prefix has changed since.
 ` + help.Details + `
-With --prune, apply shows the plan and asks first. A script must pass --yes. An
-empty file is refused, because it would delete everything. Keys that expire
-stay, unless the file names them.
+Before it deletes keys, apply shows the plan and asks. A script must pass --yes.
+Keys that expire stay, unless the file names them.
 
 If the store would refuse the changes, apply says why and writes nothing.
 Otherwise it takes the lock of the prefix, or uses the token you give.
@@ -114,12 +111,12 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 		}
 		p.NoteOthers(cmd.Context(), a, f)
 		if f.Dry {
-			return preview(a, cmd, c, p, r)
+			return in.preview(a, cmd, c, p, r)
 		}
-		return r.Verify(cmd.Context(), a, c, p, f, in.owesProductionQuestion(a))
+		return r.Verify(cmd.Context(), a, c, p, f, in.owesProductionQuestion(a, f))
 	}
 	question := in.question(a, p, f)
-	if mayBeMistyped(cmd, p, r) {
+	if in.mayBeMistyped(cmd, p) {
 		if in.saved != nil || a.Flags.Yes || !cli.CanAsk(a) {
 			return fmt.Errorf("%w. Nothing was changed", emptyPrefix(p))
 		}
@@ -164,20 +161,17 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 		if asks {
 			err = checkAgreed(ctx, a, p, f)
 		} else {
-			p, err = in.planAgain(cmd.Context(), ctx, a, c, p, f)
+			p, err = planAgain(cmd.Context(), ctx, a, c, p, f)
 		}
 		switch {
 		case err != nil:
 			return err
 		case len(p.Changes) == 0 && !hadChanges:
 			return r.VerifyLocked(ctx, a, c, p, token, f, status)
-		case len(p.Changes) == 0 && !r.On:
-			return nil
-		}
-		if r.On {
+		case r.On:
 			return r.Run(ctx, a, c, p, token, f)
 		}
-		return writePlan(ctx, a, c, p, token, f)
+		return p.Write(ctx, a, c, token, f)
 	}))
 }
 
@@ -200,28 +194,16 @@ func checkAgreed(ctx context.Context, a *cli.App, p *plans.Plan, f *plans.Flags)
 
 // planAgain shows and returns the plan for the keys that the store has under the lock. ctx ends with the lock, and
 // command only at Ctrl-C.
-func (in *input) planAgain(command, ctx context.Context, a *cli.App, c *cli.Caller, reviewed *plans.Plan, f *plans.Flags) (*plans.Plan, error) {
+func planAgain(command, ctx context.Context, a *cli.App, c *cli.Caller, reviewed *plans.Plan, f *plans.Flags) (*plans.Plan, error) {
 	p, err := reviewed.RefreshChecked(ctx, a, c, f)
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(p.Show(command, a, f), p.Refused, plans.CheckPlanSize(p, f), in.checkUnasked(a, p, f)); err != nil {
+	if err := cmp.Or(p.Show(command, a, f), p.Refused, plans.CheckPlanSize(p, f), checkUnasked(a, p, f)); err != nil {
 		return nil, err
 	}
 	if len(p.Changes) > 0 {
 		p.NoteHotfixesSince(ctx, a, f, reviewed)
 	}
 	return p, nil
-}
-
-// writePlan writes the changes with a token of the prefix, and says that it did.
-func writePlan(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.Plan, token uint64, f *plans.Flags) error {
-	if err := p.ReviewLocked(ctx, a, token, f); err != nil {
-		return err
-	}
-	revision, err := p.Commit(ctx, a, c.Client, token, f)
-	if err == nil {
-		fmt.Fprintf(a.Stderr, "%s applied%s\n", term.CountOf(len(p.Changes), "change"), cli.AtRevision(f.Revisions, revision))
-	}
-	return err
 }

@@ -14,11 +14,11 @@ import (
 )
 
 // preview ends the review of a plan that is not applied now.
-func preview(a *cli.App, cmd *cobra.Command, c *cli.Caller, p *plans.Plan, r *rollout.Flags) error {
+func (in *input) preview(a *cli.App, cmd *cobra.Command, c *cli.Caller, p *plans.Plan, r *rollout.Flags) error {
 	if p.Refused != nil {
 		return p.Refused
 	}
-	if mayBeMistyped(cmd, p, r) {
+	if in.mayBeMistyped(cmd, p) {
 		cli.Notef(a, "warning: %v\n", emptyPrefix(p))
 		return nil
 	}
@@ -26,8 +26,8 @@ func preview(a *cli.App, cmd *cobra.Command, c *cli.Caller, p *plans.Plan, r *ro
 }
 
 // mayBeMistyped reports whether a target would fill an empty prefix, and the command line doesn't say how.
-func mayBeMistyped(cmd *cobra.Command, p *plans.Plan, r *rollout.Flags) bool {
-	return r.HasTarget() && len(p.Have.Values) == 0 && len(p.Changes) > 0 && !cmd.Flags().Changed("rollout")
+func (in *input) mayBeMistyped(cmd *cobra.Command, p *plans.Plan) bool {
+	return in.hasStrategy() && len(p.Have.Values) == 0 && len(p.Changes) > 0 && !cmd.Flags().Changed("rollout")
 }
 
 func emptyPrefix(p *plans.Plan) error {
@@ -38,14 +38,11 @@ func emptyPrefix(p *plans.Plan) error {
 // question returns what apply must ask before it writes, or "".
 func (in *input) question(a *cli.App, p *plans.Plan, f *plans.Flags) string {
 	deletes := p.Count(tree.Delete)
-	asks := f.Prune && len(p.Changes) > 0
-	if in.target != nil {
-		asks = deletes > 0 || in.owesProductionQuestion(a)
-	}
+	asks := f.Prune && deletes > 0 || in.owesProductionQuestion(a, f)
 	switch {
 	case !asks || a.Flags.Yes:
 		return ""
-	case in.target != nil && deletes == 0:
+	case deletes == 0:
 		return "Apply this plan?"
 	}
 	return "Apply this plan, which deletes " + term.CountOf(deletes, "key") + "?"
@@ -56,15 +53,14 @@ func firstValuesQuestion(prefix string, r *rollout.Flags) string {
 	return term.Printable(prefix) + " has no keys yet.\nStore these as its first values" + term.Mark(!r.On, ", without a rollout") + "?"
 }
 
-// owesProductionQuestion reports whether checkArgs has put off the question of a production context.
-func (in *input) owesProductionQuestion(a *cli.App) bool {
-	return in.target != nil && a.Flags.IsProduction()
+// owesProductionQuestion reports whether a target or --prune has put off the question of a production context.
+func (in *input) owesProductionQuestion(a *cli.App, f *plans.Flags) bool {
+	return (in.target != nil || f.Prune) && a.Flags.IsProduction()
 }
 
 // checkUnasked refuses the deletes that nobody was asked about. Their keys were written after the review.
-func (in *input) checkUnasked(a *cli.App, p *plans.Plan, f *plans.Flags) error {
-	asksForDeletes := in.target != nil || f.Prune
-	if !asksForDeletes || a.Flags.Yes || p.Count(tree.Delete) == 0 {
+func checkUnasked(a *cli.App, p *plans.Plan, f *plans.Flags) error {
+	if !f.Prune || a.Flags.Yes || p.Count(tree.Delete) == 0 {
 		return nil
 	}
 	return &trees.OutdatedError{

@@ -49,7 +49,7 @@ func DiffCommand(a *cli.App) *cobra.Command {
 		Short: "Show what apply would change, or how two trees or versions differ",
 		Long: `Show what fencekv apply would change, for the same target or files. If the store
 would refuse the changes, diff says why and exits with 1, also with --exit-code.
-So it does if a target of version 2 would replace a hotfix.
+So it does if the plan would revert a hotfix.
 
 --out saves the plan for fencekv apply PLAN. diff PLAN shows a saved plan, and
 then checks that it can still be applied.
@@ -152,12 +152,14 @@ func diffSource(a *cli.App, cmd *cobra.Command, c *cli.Caller, args []string, f 
 		return nil, err
 	}
 	p.NoteOthers(ctx, a, &f.Flags)
-	if err := preview(a, cmd, c, p, &f.rollout); err != nil || !saves {
+	if err := f.input.preview(a, cmd, c, p, &f.rollout); err != nil || !saves {
 		return p.Changes, err
 	}
 	command := "apply"
-	if unattended, _ := cmd.Flags().GetBool(rollout.UnattendedFlag); unattended { // the plan doesn't carry it
-		command += " --" + rollout.UnattendedFlag
+	for _, name := range []string{rollout.UnattendedFlag, rollout.TakeOverFlag} { // the plan doesn't carry them
+		if flag := cmd.Flag(name); flag.Changed {
+			command += " --" + name + term.Mark(flag.Value.String() == "false", "=false")
+		}
 	}
 	return p.Changes, p.Save(ctx, a, f.out, os.FileMode(f.mode), &f.Flags, command)
 }
@@ -184,7 +186,7 @@ func diffSaved(a *cli.App, cmd *cobra.Command, c *cli.Caller, args []string, f *
 	if applied := p.Applied(); applied != "" {
 		cli.Notef(a, "%s\n", applied)
 	}
-	return p.Changes, preview(a, cmd, c, p, &f.rollout)
+	return p.Changes, f.input.preview(a, cmd, c, p, &f.rollout)
 }
 
 // diffTrees prints and returns the differences between two stored trees.

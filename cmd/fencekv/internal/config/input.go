@@ -43,6 +43,11 @@ func (in *input) checkArgs(cmd *cobra.Command, args []string) (err error) {
 
 func (in *input) isTarget() bool { return in.target != nil || in.mistake != nil }
 
+// hasStrategy reports whether a target says how to roll out, directly or through a saved plan.
+func (in *input) hasStrategy() bool {
+	return in.target != nil || in.saved != nil && in.saved.Strategy() != nil
+}
+
 // open reads the arguments, and completes the flags with what a target or a saved plan declares.
 func (in *input) open(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rollout.Flags) (err error) {
 	var overruled []string
@@ -62,11 +67,10 @@ func (in *input) open(a *cli.App, cmd *cobra.Command, args []string, f *plans.Fl
 			overruled, err = r.Adopt(in.saved.Strategy(), "the target, and make a new plan")
 		}
 	}
-	cli.QueueMessages(a, cmd) // a target or a plan may have switched --rollout on
-	if err := cmp.Or(err, r.Complete(cmd), f.CheckExceptions()); err != nil || !r.HasTarget() {
+	if err := cmp.Or(err, r.Complete(cmd), f.CheckExceptions()); err != nil {
 		return err
 	}
-	if f.HasNotes(a) {
+	if in.hasStrategy() && f.HasNotes(a) { // the command line doesn't show these
 		strategy := strings.Join(r.Describe(), "\n          ")
 		fmt.Fprintf(a.Stderr, "prefix    %s\ncluster   %s\nstrategy  %s\n\n", term.Printable(in.prefix()), a.Flags.DescribeCluster(), strategy)
 	}

@@ -62,14 +62,14 @@ func parseLoad(a *cli.App, value string) (file loadedFile, err error) {
 // with which the user reaches another cluster. It prints its warnings and errors, but not the plan.
 func (s *sandbox) load(ctx context.Context, files []loadedFile) error {
 	for _, file := range files {
-		args, advice := []string{"--", file.path, file.prefix}, " If it needs flags, load a target that has them."
+		args, advice := []string{file.path, file.prefix}, " If it needs flags, load a target that has them."
 		if file.isTarget {
-			args, advice = []string{"--rollout=false", "--yes", "--", file.path}, ""
-			if s.data != s.scratch {
-				advice = " To replace a hotfix or all keys of a file in the kept data, start without --load, and use fencekv apply."
-			}
+			args, advice = []string{file.path}, ""
 		}
-		apply := s.ownCommand(s.clientEnviron(), append([]string{"apply", "--in-parts", "--timeout=1m"}, args...)...)
+		if s.data != s.scratch {
+			advice += " To replace a hotfix or all keys of a file in the kept data, start without --load, and use fencekv apply."
+		}
+		apply := s.ownCommand(s.clientEnviron(), append([]string{"apply", "--in-parts", "--timeout=1m", "--rollout=false", "--yes", "--"}, args...)...)
 		apply.Stderr = term.HandOver(s.app.Stderr)
 		if err := proc.Run(ctx, apply); err != nil {
 			return fmt.Errorf("can't load %s into %s (%w)\nCorrect the file.%s", file.path, file.prefix, err, advice)

@@ -16,6 +16,21 @@ import (
 	"github.com/fencekv/fencekv/internal/calltrace"
 )
 
+// Write makes the changes without a rollout, and says that it did. token is one of the prefix.
+func (p *Plan) Write(ctx context.Context, a *cli.App, c *cli.Caller, token uint64, f *Flags) error {
+	if len(p.Changes) == 0 {
+		return nil
+	}
+	if err := p.ReviewLocked(ctx, a, token, f); err != nil {
+		return err
+	}
+	revision, err := p.Commit(ctx, a, c.Client, token, f)
+	if err == nil {
+		fmt.Fprintf(a.Stderr, "%s applied%s\n", term.CountOf(len(p.Changes), "change"), cli.AtRevision(f.Revisions, revision))
+	}
+	return err
+}
+
 // Commit writes the changes in as few transactions as possible, and returns the revision of the last
 // one. That one also has the extra operations.
 func (p *Plan) Commit(ctx context.Context, a *cli.App, c *client.Client, token uint64, f *Flags, extra ...client.Op) (revision uint64, err error) {
@@ -24,9 +39,7 @@ func (p *Plan) Commit(ctx context.Context, a *cli.App, c *client.Client, token u
 	defer hide()
 	calls, cancel := withGrace(ctx)
 	defer cancel()
-	if f.TargetVersion > 0 { // a saved plan has its own IDs, see Saved.requestID
-		calls = calltrace.WithIDSuffix(calls, targetMark)
-	}
+	calls = calltrace.WithIDSuffix(calls, targetMark) // a saved plan has its own IDs, see Saved.requestID
 	partOf := client.PartOf("")
 	if f.InParts || p.byFolder { // even a single part may be the rest of an earlier run
 		partOf = p.PartOf(f)

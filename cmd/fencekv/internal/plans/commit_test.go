@@ -69,7 +69,7 @@ func (f *firstRefuser) commitTarget(t *testing.T) (*client.Client, error) {
 		t.Fatal(err)
 	}
 	defer lease.Release(t.Context())
-	_, err = p.Commit(t.Context(), &cli.App{Stderr: io.Discard}, c, lease.Token(), &Flags{Flags: treefile.Flags{TargetVersion: 1}})
+	_, err = p.Commit(t.Context(), &cli.App{Stderr: io.Discard}, c, lease.Token(), &Flags{})
 	return f.store.Client(), err
 }
 

@@ -16,17 +16,6 @@ import (
 // ReplaceHotfixFlag names the keys whose hotfixes a plan may revert.
 const ReplaceHotfixFlag = "replace-hotfix"
 
-// protectingVersion is the first version of targets that refuses to revert a hotfix.
-const protectingVersion = 2
-
-// targetVersion returns that of the target from which the plan was made, or 0.
-func (p *Plan) targetVersion(f *Flags) int {
-	if p.saved != nil {
-		return targetVersions[p.saved.file.Format]
-	}
-	return f.TargetVersion
-}
-
 func (p *Plan) replaceHotfixes(f *Flags) []string {
 	if p.saved != nil {
 		return p.saved.file.ReplaceHotfixes
@@ -98,9 +87,9 @@ func (r *hotfixReport) byName() map[string]*hotfix {
 	return named
 }
 
-// CheckHotfixes sets Refused if the plan of a target would revert a hotfix. It returns an error if it can't find out.
+// CheckHotfixes sets Refused if the plan would revert a hotfix. It returns an error if it can't find out.
 func (p *Plan) CheckHotfixes(ctx context.Context, a *cli.App, f *Flags) (err error) {
-	if p.targetVersion(f) < protectingVersion || len(p.Changes) == 0 || p.Refused != nil {
+	if len(p.Changes) == 0 || p.Refused != nil {
 		return nil
 	}
 	defer a.Progress.Show("looking for hotfixes under " + p.Have.Prefix)()

@@ -97,9 +97,7 @@ func (p *Plan) RefreshChecked(ctx context.Context, a *cli.App, c *cli.Caller, f 
 	}
 	if len(p.Changes) == 0 && len(next.Changes) > 0 {
 		next.Refused = checkPlan(ctx, c, p.path, next, f)
-		if p.targetVersion(f) >= protectingVersion {
-			p.hotfixes = &hotfixReport{revision: p.Have.Revision}
-		}
+		p.hotfixes = &hotfixReport{revision: p.Have.Revision}
 	}
 	return next, next.CheckHotfixesAgain(ctx, a, f, p)
 }

@@ -179,7 +179,7 @@ func (s *Saved) options(done progress, token uint64) []client.WriteOption {
 }
 
 func (s *Saved) requestID(applied int, token uint64) string {
-	return fmt.Sprintf("%s%d-%d%s", s.id(), applied, token, term.Mark(s.file.Format != plainFormat, targetMark))
+	return fmt.Sprintf("%s%d-%d%s", s.id(), applied, token, targetMark)
 }
 
 func (s *Saved) mask() mask {

@@ -23,28 +23,26 @@ import (
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
-// Releases before 0.8.0 would ignore a strategy, so a plan with one has a format that they refuse. In the same
-// way, 0.8.0 refuses a plan that must be checked for hotfixes.
+// A plan has a strategy unless it has the plain format. Earlier releases wrote strategyFormat for targets of version 1.
 const (
 	plainFormat    = 1
 	strategyFormat = 2
 	hotfixFormat   = 3
 )
 
-// targetVersions says from which version of a target each format is made.
-var targetVersions = map[int]int{strategyFormat: 1, hotfixFormat: protectingVersion}
-
 // Strategy says how a change is rolled out. It has the values of flags of apply, by their names.
 type Strategy map[string]string
 
-func (s Strategy) format(targetVersion int) int {
-	switch {
-	case len(s) == 0:
+func (s Strategy) format() int {
+	if len(s) == 0 {
 		return plainFormat
-	case targetVersion >= protectingVersion:
-		return hotfixFormat
 	}
-	return strategyFormat
+	return hotfixFormat
+}
+
+// fits reports whether a plan of a format can have s.
+func (s Strategy) fits(format int) bool {
+	return format == s.format() || format == strategyFormat && len(s) > 0
 }
 
 // planFile is a saved plan as JSON. Its last note is a salt, see saltNote.
@@ -187,7 +185,7 @@ func (p *Plan) checkGuard(ctx context.Context) error {
 // file returns p as it is saved, and how many of its new values have a password.
 func (p *Plan) file(m mask, flags *Flags) (f planFile, secrets int) {
 	f = planFile{
-		Format: flags.Strategy.format(flags.TargetVersion), Store: p.Have.Store, Prefix: p.Have.Prefix, Revision: p.Have.Revision,
+		Format: flags.Strategy.format(), Store: p.Have.Store, Prefix: p.Have.Prefix, Revision: p.Have.Revision,
 		InParts: flags.InParts, Strategy: flags.Strategy, Changes: []savedChange{},
 	}
 	for _, c := range p.Changes {
@@ -266,7 +264,7 @@ func parsePlan(name string, text []byte) (*Saved, error) {
 		return nil, fmt.Errorf("the plan in %s %w\nSplit the change. Nothing was changed", name, err)
 	}
 	if err != nil || len(bytes.TrimSpace(text[decoder.InputOffset():])) > 0 || f.Sum != f.checksum() ||
-		trees.ParsePrefix(f.Prefix) != nil || f.Format != f.Strategy.format(targetVersions[f.Format]) {
+		trees.ParsePrefix(f.Prefix) != nil || !f.Strategy.fits(f.Format) {
 		return nil, fmt.Errorf("the plan in %s is damaged, or was edited\nMake a new one with fencekv diff --out PLAN. Nothing was changed", name)
 	}
 	return &Saved{name: name, file: f}, nil

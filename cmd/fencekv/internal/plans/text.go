@@ -103,6 +103,9 @@ func (p *Plan) NoteFiles(a *cli.App, f *Flags) {
 	cli.NoteLines(notes, treecheck.ExplainNotes(notes.ScreenOf(notes.Stderr), p.fileWarnings))
 }
 
+// Notes returns the App for notes about a plan that is yet to be written. It may hold them until NoteHeld.
+func (f *Flags) Notes(a *cli.App) *cli.App { return f.notes(a) }
+
 // HasNotes reports whether stderr may have notes. With -o json, only a review has them. Other runs may end with
 // a refusal, which must be all that they print there.
 func (f *Flags) HasNotes(a *cli.App) bool { return f.Dry || a.Flags.Output != cli.AsJSON }

@@ -1,2 +1,2 @@
-// Package rollout has the pipeline of apply --rollout, and the commands that show, abort and accept a rollout.
+// Package rollout has the pipeline of apply, and the commands that show, abort and accept a rollout.
 package rollout

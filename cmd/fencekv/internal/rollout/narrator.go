@@ -118,7 +118,7 @@ func (n *narrator) tellNote(ctx context.Context, note steering.Note, s *wire.Rol
 	stopped := term.Printable(note.Stop.Name)
 	switch note.Kind {
 	case steering.StageBegun:
-		fmt.Fprintln(n.app.Stderr, n.describeStage(&n.state.Record.Stages.Stage))
+		fmt.Fprintln(n.app.Stderr, describeStage(&n.state.Record.Stages.Stage))
 	case steering.NoCanary:
 		n.warnOfNoCanary(s.Stages)
 	case steering.NobodyHeldBack:
@@ -145,7 +145,7 @@ func (n *narrator) warnOfNoCanary(p *wire.StageProgress) {
 	}
 	n.toldOfNoCanary = true
 	sizes := term.Printable(strings.Join(n.state.Record.Stages.Sizes, ", "))
-	advice := cmp.Or(n.adviseLine("To give every service one", "stages: [each, "+sizes+"]"), "\nTo give every service one, begin --stages with each")
+	advice := n.advise("To give every service one", "stages", "[each, "+sizes+"]")
 	cli.Notef(n.app, "warning: this stage has no canary for %s, such as that of %s%s\n",
 		term.CountOf(int(p.NoCanary), "service"), term.Printable(p.NoCanaryFor), advice)
 }

@@ -17,10 +17,6 @@ import (
 
 // announceSuccess gets the last status, and the details from before the rollout was marked as done.
 func (n *narrator) announceSuccess(s *wire.RolloutStatus, details *wire.StageProgress) {
-	if n.bake == 0 {
-		cli.Notef(n.app, "warning: apply did not keep watching, so a later crash undoes nothing%s\n",
-			cmp.Or(n.adviseLine("To keep watching", "bake: 1m"), ". Next time, add --bake 1m"))
-	}
 	if s.Counts.Gone > 0 {
 		how := cmp.Or(term.Mark(n.state.Record.Policy().HasSuccessors(), "during the rollout"), "without trying the change")
 		cli.Notef(n.app, "fencekv: %s stopped reporting %s%s\n", term.CountOf(int(s.Counts.Gone), "consumer"), how, namesOf(s, wire.ConsumerGone))
@@ -51,14 +47,10 @@ func warnOfSickMachines(a *cli.App, c *cli.Caller, s *wire.RolloutStatus) {
 func (n *narrator) explainHold(ctx context.Context, t turn) {
 	n.announceFailure(t)
 	why, when := "the change may not be to blame", "When the consumers work again, run"
-	isCure := t.step.Failure == steering.Relapsed
-	if isCure {
+	if t.step.Failure == steering.Relapsed {
 		why, when = "the service failed with the old values too", "If the change is right, run"
 	}
 	cli.Notef(n.app, "Nothing was undone, because %s. Its rollout is stuck.\n%s\n%s the same apply to continue.\n", why, n.adviseUnchanged(ctx), when)
-	if t.state.HoldsBack() && !n.takesOver && !isCure {
-		cli.Notef(n.app, "With --take-over, that run can still undo the change.\n")
-	}
 }
 
 func (n *narrator) explainLeave(ctx context.Context, t turn) {

@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -64,25 +63,12 @@ func (n *narrator) describeTimeout(t turn) error {
 
 // adviseEnds returns advice for a failure that harmless ends of processes can cause too, or "".
 func (n *narrator) adviseEnds(step steering.Step) string {
-	const targets = "A target file allows orderly stops, such as those of cron tasks and migrations. See docs/configure/targets.md"
 	if step.Failure == steering.ShortLived {
 		return "Find out why it stopped: the new values may make a liveness probe fail" + n.adviseShorterBake(step.Stop.Longest)
 	}
 	isSilent := step.Failure == steering.Died || step.Failure == steering.Deserted
 	if isSilent && n.state.Record.Policy() == records.SingleTrial {
-		const how = "To let a successor try the change first"
-		return "A deployment or a scale-in looks the same" + cmp.Or(n.adviseLine(how, "repeat-trial: true"), ". "+how+", add --repeat-trial\n"+targets)
-	}
-	s := n.latest
-	if s == nil || s.Stages == nil || s.Stages.Trials == nil {
-		return ""
-	}
-	isTimeout := step.Failure == steering.Stalled || step.Failure == steering.Blocked
-	lacksSuccessor := steering.Unfilled(s) > 0 && isTimeout
-	switch {
-	case s.Stages.Failure == "" && !lacksSuccessor, steering.HasReportedFailure(s):
-	case s.Stages.Trials.OnlyStops:
-		return targets
+		return "A deployment or a scale-in looks the same" + n.advise("To let a successor try the change first", "repeat-trial", "true")
 	}
 	return ""
 }
@@ -93,7 +79,7 @@ func (n *narrator) adviseShorterBake(lifetime time.Duration) string {
 	if lifetime == 0 || bake >= n.bake {
 		return ""
 	}
-	return n.adviseLine("If you restart the processes that often on purpose", "bake: "+bake.String())
+	return n.advise("If you restart the processes that often on purpose", "bake", bake.String())
 }
 
 // printFailure prints an error that doesn't end the command. Consumers have written parts of it.

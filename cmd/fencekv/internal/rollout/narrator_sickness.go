@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
@@ -54,7 +53,7 @@ func (n *narrator) noteCorrection(t turn) {
 	}
 	n.toldOfCorrection = true
 	accept := trees.EndCommand(n.client, "accept", n.prefix, t.state.Record.Revision)
-	shortcut := "cancel this run, which undoes the change, and apply it again " + cmp.Or(term.Mark(n.HasTarget(), "with --stages ''"), "without --stages")
+	shortcut := "cancel this run, which undoes the change, and apply it again with --stages ''"
 	switch {
 	case t.state.Resumes: // its end leaves a stuck rollout, which needs no admin right
 		shortcut = "cancel this run, and then run: " + accept
@@ -62,7 +61,7 @@ func (n *narrator) noteCorrection(t turn) {
 		shortcut += ", from a new plan"
 	}
 	advice := "To give it to all at once, " + shortcut
-	if n.unattended { // a cancel would take the correction from its canaries
+	if t.state.Unattended { // a cancel would take the correction from its canaries
 		advice = "If all that are held back keep failing their health check, they get it in 20 seconds"
 	}
 	cli.Notef(n.app, "note: the change is a correction, and the bake keeps it from %s\n%s\nWith the admin right, you can leave this run alone: %s\n",

@@ -51,7 +51,12 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 	}
 	ready := r.newPreparation(a, c, plan)
 	ready.record = records.Begin(cli.DefaultHolder(a), token, len(plan.Changes), f.Reason)
-	if err := ready.prepare(ctx, plan); err != nil {
+	err := ready.prepare(ctx, plan)
+	if h := r.givesWayTo(err); h != nil {
+		cli.Notef(f.Notes(a), "note: there is no rollout, because %s\n", h.why)
+		return plan.Write(ctx, a, c, token, f)
+	}
+	if err != nil {
 		return err
 	}
 	if ready.way == abortFirst {
@@ -60,6 +65,7 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 		}
 		return &abortDue{func(ctx context.Context) error { return ready.takeOver(ctx, ready.status, plan, f) }}
 	}
+	ready.warnOfDropped(f.Notes(a))
 	p := &pipeline{setup: ready.setup, backup: ready.backup, narrator: ready.narrator, recorder: &recorder{client: c, prefix: ready.prefix, token: token}}
 	record := ready.record
 	alive, err := c.Lock(ctx, rollouts.PipelineLock(p.prefix, token), client.LockOptions{Holder: record.Holder})
@@ -83,15 +89,20 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 	p.recorder.recorded = true
 	state, step := steering.Start(p.settings(), record, time.Now())
 	p.narrator.begin(alive.Context(), state, ready.status)
-	p.narrator.warnOfObstacles(alive.Context(), ready.status)
+	p.narrator.warnOfObstacles(alive.Context())
 	return p.end(ctx, p.steer(alive.Context(), turn{state: state, step: step}))
 }
 
 func (s *setup) settings() steering.Settings {
+	resumes := len(s.changes) == 0
+	unattended := s.unattended
+	if resumes { // that has one rule, whoever watches the run
+		unattended = s.mayAbort()
+	}
 	return steering.Settings{
 		Bake: s.bake, Timeout: s.timeout, MinConsumers: int64(s.consumers), HasCheck: s.check != "",
-		SkipsIdleBakes: s.HasTarget(), Resumes: len(s.changes) == 0, TakesOver: s.takesOver,
-		Unattended: s.unattended, InheritsUndo: s.inherits,
+		SkipsIdleBakes: true, Resumes: resumes, TakesOver: s.mayAbort(),
+		Unattended: unattended, InheritsUndo: s.inherits,
 	}
 }
 

@@ -34,6 +34,8 @@ type preparation struct {
 	way    way
 	record records.Record
 	backup *backup
+
+	dropped []string // a clause for each default that can't work
 }
 
 func (r *Flags) newPreparation(a *cli.App, c *cli.Caller, plan *plans.Plan) *preparation {
@@ -55,23 +57,36 @@ func (r *Flags) Preview(ctx context.Context, a *cli.App, c *cli.Caller, plan *pl
 		return err
 	}
 	r.WarnOfSickness(ctx, a, c, p.prefix, true)
-	return p.prepare(ctx, plan)
+	err := p.prepare(ctx, plan)
+	h := r.givesWayTo(err)
+	if h == nil {
+		p.warnOfDropped(a)
+		return err
+	}
+	if !isUnwatched(p.status) && !trees.IsUnderWay(p.status.Rollout) { // apply waits for a rollout that is under way
+		cli.Notef(a, "note: apply would write without a rollout, because %s\n", h.why)
+	}
+	return nil
 }
 
 var errLevel = fmt.Errorf("a rollout needs cluster level %d. Nothing was changed\nUpgrade every node, then run fencekv upgrade finalize", fsm.Level6)
 
-// CheckLevel refuses a rollout that the cluster could not judge or undo. It must come before Run and Verify. It
+// CheckLevel refuses a required rollout that the cluster could not judge or undo. It must come before Run and Verify. It
 // doesn't go by a node's status, because that may be stale.
 func (r *Flags) CheckLevel(ctx context.Context, c *cli.Caller, prefix string) error {
-	if !r.On {
+	if !r.On || !r.isRequired() {
 		return nil
 	}
+	return checkLevel(ctx, c, prefix)
+}
+
+func checkLevel(ctx context.Context, c *cli.Caller, prefix string) error {
 	s, err := trees.ReadRollout(ctx, c, prefix, 1, withStages)
 	if err != nil {
 		return err
 	}
 	if s.Stages == nil || s.Stages.Trials == nil { // nodes report trials from that level on
-		return errLevel
+		return hinder(fmt.Sprintf("the cluster's level is below %d", fsm.Level6), errLevel)
 	}
 	return nil
 }
@@ -88,7 +103,7 @@ func (r *Flags) TurnOffWithoutConsumers(ctx context.Context, c *cli.Caller, pref
 // refuseForNow returns a refusal that is about the state of the fleet or the cluster. A preview only warns of it,
 // because that state may change before the plan is applied.
 func (p *preparation) refuseForNow(refusal error) error {
-	if refusal == nil || !p.dry {
+	if refusal == nil || !p.dry || !p.isRequired() {
 		return refusal
 	}
 	cli.Notef(p.app, "warning: apply would fail now: %v\n", refusal)
@@ -114,6 +129,9 @@ func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 		if p.check != "" {
 			follow.Check(p.check).WarnOfScriptFlaws(p.app, "--check")
 		}
+	}
+	if err := p.checkOptional(ctx, &s); err != nil {
+		return err
 	}
 	if err := p.refuseForNow(p.checkConsumers(&s)); err != nil {
 		return err
@@ -187,14 +205,14 @@ func (r *Flags) checkConsumers(s *wire.RolloutStatus) error {
 		return nil
 	}
 	need := fmt.Sprintf("%s is %d", r.nameOf("min-consumers"), r.consumers)
-	if r.HasTarget() && !r.insists {
+	if !r.insists {
 		need = "a rollout needs a running instance that tries the change"
 	}
 	return fmt.Errorf("%s has %s, and %s. Nothing was changed\n"+
 		"To report, consumers need --watch, and the \"read\" and \"rollout\" rights on %[1]s\n"+
 		"Consumers that are down don't report either. %[4]s",
 		s.Prefix, term.CountOf(n, "consumer"), need,
-		r.advisePlainApply()+r.adviseLine("If your programs only read the keys, and never report", "rollout: false"))
+		advisePlainWrite+r.advise("If your programs only read the keys, and never report", "rollout", "false"))
 }
 
 // checkUndo returns an error unless the change and its undo each fit into one transaction, and the
@@ -212,17 +230,18 @@ func (p *preparation) checkUndo(ctx context.Context, plan *plans.Plan) error {
 			puts = append(puts, p.backup.restoreOp(c.Key, client.Condition{}))
 		}
 	}
-	advice := cmp.Or(term.Mark(p.HasTarget(), "Pass --rollout=false"), "Leave out --rollout") + ", or split the change. Nothing was changed"
+	const advice = "Pass --rollout=false, or split the change. Nothing was changed"
 	if len(p.changes) >= fsm.MaxTxnOps || max(forward, back) > fsm.MaxTxnBytes {
-		return fmt.Errorf("%s needs a change that can be made and undone in one transaction, but this one is too large\n%s", p.nameOf("rollout"), advice)
+		return hinder("the change is too large to be made and undone in one transaction",
+			fmt.Errorf("%s needs a change that can be made and undone in one transaction, but this one is too large\n%s", p.nameOf("rollout"), advice))
 	}
 	if err := p.checkSpace(ctx, plan); err != nil || len(puts) == 0 {
 		return err
 	}
 	refusals, err := p.client.CheckTxn(ctx, p.prefix, puts)
 	if err == nil && len(refusals) > 0 && !plans.LacksSpace(&refusals[0]) { // checkSpace knows better
-		err = fmt.Errorf("%s could not undo this change, because the store would refuse the current values (%s %s)\n%s",
-			p.nameOf("rollout"), refusals[0].Code, refusals[0].Key, advice)
+		why := fmt.Sprintf("the store would refuse the current values (%s %s)", refusals[0].Code, term.Printable(refusals[0].Key))
+		err = hinder(why+" in an undo", fmt.Errorf("%s could not undo this change, because %s\n%s", p.nameOf("rollout"), why, advice))
 	}
 	return err
 }
@@ -237,7 +256,8 @@ func (p *preparation) checkSpace(ctx context.Context, plan *plans.Plan) error {
 	ops := append(plan.Ops(p.changes), recordOp(p.prefix, &failed, client.Condition{}))
 	refusals, err := p.client.CheckUndo(ctx, p.prefix, ops, client.Fence(p.record.Token), client.Reason(p.record.Reason))
 	if err == nil && len(refusals) > 0 && plans.LacksSpace(&refusals[0]) {
-		err = fmt.Errorf("%s would have no space to undo this change: %s\nNothing was changed", p.nameOf("rollout"), refusals[0].Detail)
+		err = hinder("an undo would have no space: "+term.Printable(refusals[0].Detail),
+			fmt.Errorf("%s would have no space to undo this change: %s\nNothing was changed", p.nameOf("rollout"), refusals[0].Detail))
 	}
 	return err
 }
@@ -248,14 +268,17 @@ func (p *preparation) prepareTrials(ctx context.Context) error {
 		return nil
 	}
 	s, err := trees.ReadRollout(ctx, p.client, p.prefix, 1, withStages)
-	advice := p.adviseLine("To roll out without it", "repeat-trial: false")
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case s.Stages.Trials.Obstacle != "":
-		return fmt.Errorf("%s can't work: %s\nNothing was changed%s", p.nameOf("repeat-trial"), term.Printable(s.Stages.Trials.Obstacle), advice)
 	}
-	p.record.SetPolicy(p.repeatingPolicy())
+	switch obstacle := term.Printable(s.Stages.Trials.Obstacle); {
+	case obstacle == "":
+		p.record.SetPolicy(records.SurvivorTrial)
+	case p.requires("repeat-trial"):
+		return fmt.Errorf("%s can't work: %s\nNothing was changed%s", p.nameOf("repeat-trial"), obstacle, p.advise("To roll out without it", "repeat-trial", "false"))
+	default:
+		p.dropped = append(p.dropped, "an instance that stops can undo the change, because "+obstacle)
+	}
 	return nil
 }
 
@@ -264,7 +287,7 @@ func (p *preparation) prepareTrials(ctx context.Context) error {
 func (p *preparation) prepareStages(ctx context.Context, s *wire.RolloutStatus) error {
 	continues := len(p.changes) == 0 && s.State == wire.RolloutStuck && s.Rollout.Stage != nil && p.way == ordinary
 	switch {
-	case p.inherits, continues && (s.HeldBy == "" || len(p.stages) > 0), continues && p.takesOver && isStuckInStages(s):
+	case p.inherits, continues && (s.HeldBy == "" || len(p.stages) > 0 || isStuckInStages(s)):
 		return p.continueStages(ctx)
 	case s.HeldBy != "" && p.way != abortFirst:
 		advice := "End it first. To see how: " + trees.StatusCommand(p.client, s.HeldBy) + adviseAbort(p.client, s)
@@ -272,8 +295,8 @@ func (p *preparation) prepareStages(ctx context.Context, s *wire.RolloutStatus) 
 			advice = trees.AdviseContinued(p.client, s)
 		}
 		err := fmt.Errorf("the rollout of %s has stages left, so some consumers don't have its change. Nothing was changed\n%s",
-			s.HeldBy, advice+p.adviseTakeOver(s))
-		if err := p.refuseForNow(err); err != nil {
+			s.HeldBy, advice+adviseTakeOver(s))
+		if err := p.refuseForNow(hinder("the rollout of "+term.Printable(s.HeldBy)+" has stages left", err)); err != nil {
 			return err
 		}
 	}
@@ -284,31 +307,38 @@ func (p *preparation) prepareStages(ctx context.Context, s *wire.RolloutStatus) 
 	if err != nil {
 		return err
 	}
-	withoutStages := p.adviseLine("To give all consumers each change at once", "stages: []")
-	if obstacle := now.Stages.Obstacle; obstacle != "" {
-		obstacle = strings.Replace(obstacle, rollouts.AdvicePlainApply, p.advisePlainApply(), 1)
-		err := fmt.Errorf("%s can't hold the change back: %s\nNothing was changed%s", p.nameOf("stages"), term.Printable(obstacle), withoutStages)
-		if err := p.refuseForNow(err); err != nil {
-			return err
-		}
-	}
 	var deleted []string
 	for _, c := range p.changes {
 		if c.Kind == tree.Delete {
 			deleted = append(deleted, c.Key)
 		}
 	}
-	if len(deleted) > 0 && !now.Stages.Retained {
-		return fmt.Errorf("%s can't hold the change back: it deletes %s, and the store may forget deleted keys while consumers need them\n"+
-			"Nothing was changed. To keep them, an administrator can run: %s%s",
-			p.nameOf("stages"), term.CountOf(len(deleted), "key"), p.client.Advise("fencekv policy set %s --retention 30d", p.prefix), withoutStages)
+	obstacle := term.Printable(strings.Replace(now.Stages.Obstacle, rollouts.AdvicePlainApply, advisePlainWrite, 1))
+	lacksRetention := len(deleted) > 0 && !now.Stages.Retained
+	forgets := fmt.Sprintf("it deletes %s, and the store may forget deleted keys while consumers need them", term.CountOf(len(deleted), "key"))
+	retain := "To keep them, an administrator can run: " + p.client.Advise("fencekv policy set %s --retention 30d", p.prefix)
+	if !p.requires("stages") && (obstacle != "" || lacksRetention) {
+		p.dropped = append(p.dropped, "all instances get the change at once, because "+cmp.Or(obstacle, forgets+"\n"+retain))
+		return nil
 	}
-	if p.bake == 0 && p.check == "" && !p.isRehearsal() {
-		cli.Notef(p.app, "warning: without %s or --check, a stage ends as soon as its consumers are healthy, so a later crash can reach all%s\n",
-			cmp.Or(term.Mark(p.HasTarget(), "a bake"), "--bake"), p.adviseLine("To watch each stage", "bake: 1m"))
+	withoutStages := p.advise("To give all consumers each change at once", "stages", "[]")
+	if obstacle != "" {
+		err := fmt.Errorf("%s can't hold the change back: %s\nNothing was changed%s", p.nameOf("stages"), obstacle, withoutStages)
+		if err := p.refuseForNow(err); err != nil {
+			return err
+		}
+	}
+	if lacksRetention {
+		return fmt.Errorf("%s can't hold the change back: %s\nNothing was changed. %s%s", p.nameOf("stages"), forgets, retain, withoutStages)
 	}
 	p.record.PlanStages(p.stages, deleted)
 	return nil
+}
+
+func (p *preparation) warnOfDropped(a *cli.App) {
+	for _, clause := range p.dropped {
+		cli.Notef(a, "warning: %s\n", clause)
+	}
 }
 
 // continueStages takes over the stages of a pipeline that has died. The same consumers stay admitted.
@@ -318,7 +348,7 @@ func (p *preparation) continueStages(ctx context.Context) error {
 		return err
 	}
 	if dead.IsOpen() { // otherwise somebody has just ended it
-		p.record.Continue(dead, p.repeatingPolicy())
+		p.record.Continue(dead, records.SurvivorTrial)
 	}
 	return nil
 }
@@ -331,23 +361,9 @@ func (p *preparation) stagesSize() int {
 	return len((&records.Record{Stages: p.record.Stages}).Encode())
 }
 
-// repeatingPolicy returns the policy of a rollout that repeats trials. Only a target allows orderly stops.
-func (r *Flags) repeatingPolicy() records.Policy {
-	if r.HasTarget() {
-		return records.SurvivorTrial
-	}
-	return records.RepeatedTrial
-}
-
 // adviseTakeOver returns a line that names the flag, if that would get the run through.
-func (p *preparation) adviseTakeOver(s *wire.RolloutStatus) string {
-	switch {
-	case !isStuckInStages(s):
-		return ""
-	case len(p.changes) == 0:
-		return "\nTo continue its stages, add --take-over"
-	}
-	return "\nTo let this change replace it, add --take-over"
+func adviseTakeOver(s *wire.RolloutStatus) string {
+	return term.Mark(isStuckInStages(s), "\nTo let this change replace it, add --take-over")
 }
 
 // adviseAbort returns a line with the command that undoes the rollout which holds consumers back, if that is stuck.

@@ -11,9 +11,7 @@ import (
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // StrategyFlags are the flags that a target can set, and that its saved plan carries. --check is not among them,
@@ -61,9 +59,6 @@ func (r *Flags) Strategy() plans.Strategy {
 	return s
 }
 
-// HasTarget reports whether the strategy comes from a target, directly or through a saved plan.
-func (r *Flags) HasTarget() bool { return r.target != "" }
-
 // DropsStages reports whether an empty --stages turns the stages off. It may come from a variable that is not set.
 func (r *Flags) DropsStages() bool { return r.On && r.flags.Changed("stages") && len(r.stages) == 0 }
 
@@ -107,11 +102,8 @@ func describeSize(size string) string {
 	return term.Printable(size) + " of the instances"
 }
 
-// describeStage spells the size out for users of a target, who may never have written it.
-func (r *Flags) describeStage(s *wire.Stage) string {
-	if !r.HasTarget() {
-		return trees.DescribeStage(s)
-	}
+// describeStage spells the size out, because most users have never written it.
+func describeStage(s *wire.Stage) string {
 	reach := "all instances"
 	if s.Number >= 1 && s.Number <= int64(len(s.Sizes)) {
 		reach = describeSize(s.Sizes[s.Number-1])
@@ -119,29 +111,29 @@ func (r *Flags) describeStage(s *wire.Stage) string {
 	return fmt.Sprintf("stage %d of %d: %s", s.Number, len(s.Sizes)+1, reach)
 }
 
-// nameOf returns what messages call a setting. That is its flag, unless the value comes from a target.
+// isFromTarget reports whether a target has given a setting its value.
+func (r *Flags) isFromTarget(setting string) bool { return r.target != "" && !r.flags.Changed(setting) }
+
+// nameOf returns what messages call a setting.
 func (r *Flags) nameOf(setting string) string {
-	if r.HasTarget() && !r.flags.Changed(setting) {
+	if r.isFromTarget(setting) {
 		return "the target's " + setting
 	}
 	return "--" + setting
 }
 
-// adviseLine returns a further line for an error, which says what to write into the target. Without one, it returns "".
-func (r *Flags) adviseLine(when, line string) string {
-	if !r.HasTarget() {
-		return ""
+// advise returns a further line for a message, which says how to give a setting a value. That is written as in a
+// target, so a list has brackets.
+func (r *Flags) advise(when, setting, value string) string {
+	if r.isFromTarget(setting) {
+		return fmt.Sprintf("\n%s, put this line into %s:\n  %s: %s", when, term.Printable(r.target), setting, value)
 	}
-	return fmt.Sprintf("\n%s, put this line into %s:\n  %s", when, term.Printable(r.target), line)
+	value = strings.NewReplacer("[", "", "]", "", " ", "").Replace(value)
+	return fmt.Sprintf("\n%s, pass --%s=%s", when, setting, value)
 }
 
-// advisePlainApply says how to get a change to a fleet that is down.
-func (r *Flags) advisePlainApply() string {
-	if r.HasTarget() {
-		return "To store values while no instance runs, pass --rollout=false once"
-	}
-	return rollouts.AdvicePlainApply
-}
+// advisePlainWrite says how to get a change to a fleet that is down.
+const advisePlainWrite = "To store values while no instance runs, pass --rollout=false once"
 
 func textOf(flag *pflag.Flag) string {
 	if list, isList := flag.Value.(pflag.SliceValue); isList {

@@ -14,7 +14,7 @@ import (
 	"github.com/fencekv/fencekv/internal/state/steering"
 )
 
-// With --take-over, apply aborts a rollout in these cases:
+// apply aborts a rollout in these cases:
 //
 //  1. It has a new change, and a stuck rollout of its prefix holds consumers back. A record holds back only one
 //     change, so a new one on top would give the stuck values to everybody.
@@ -58,10 +58,15 @@ func WithToken(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, f 
 
 // CompleteTakeOver returns an error if the command could never take over. A job should learn that before an incident.
 func (r *Flags) CompleteTakeOver(a *cli.App, f *plans.Flags) error {
+	r.hasToken = a.Flags.Token != 0
+	isTyped := r.flags.Changed(TakeOverFlag) || r.flags.Changed(UnattendedFlag)
+	if r.hasToken && !isTyped {
+		r.takesOver = false
+	}
 	if !r.On || !r.takesOver {
 		return nil
 	}
-	if a.Flags.Token != 0 {
+	if r.hasToken {
 		return errors.New(r.nameTakeOver() + " does not go with a fencing token, because an abort needs the lock of the prefix to be free\n" +
 			"Run apply outside fencekv lock, and without --fence-token")
 	}
@@ -80,7 +85,7 @@ func isStuckInStages(s *wire.RolloutStatus) bool {
 type way int
 
 const (
-	ordinary   way = iota // as without --take-over
+	ordinary   way = iota // abort nothing first
 	abortFirst            // abort it, and roll out the tree that the plan promises
 	watchAgain            // all consumers have its change, so only watch them, without its past
 )
@@ -89,9 +94,9 @@ func (s *setup) chooseWay(ctx context.Context, now *wire.RolloutStatus) (way, er
 	switch {
 	case s.displacesUndo(now):
 		return abortFirst, nil
-	case !s.takesOver || now.State != wire.RolloutStuck || now.Rollout.Stage == nil:
+	case !s.mayAbort() || now.State != wire.RolloutStuck || now.Rollout.Stage == nil:
 		return ordinary, nil
-	case len(s.changes) > 0 && isStuckInStages(now):
+	case len(s.changes) > 0 && s.takesOver && isStuckInStages(now):
 		return abortFirst, nil
 	case len(s.changes) > 0:
 		return ordinary, nil

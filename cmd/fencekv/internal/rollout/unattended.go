@@ -3,6 +3,7 @@ package rollout
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
@@ -15,16 +16,22 @@ import (
 // UnattendedFlag is no setting of a target either, because it says who watches the job.
 const UnattendedFlag = "unattended"
 
+// longestBake is how long the leader continues a rollout that makes no step.
+const longestBake = 24 * time.Hour
+
+// mayAbort reports whether a run that resumes a rollout can take its change back.
+func (r *Flags) mayAbort() bool { return !r.hasToken }
+
 // inheritsRollout reports whether the run resumes a rollout that the leader would continue. It takes the leader's
 // place, so it must also take over the duty to undo.
 func (s *setup) inheritsRollout(now *wire.RolloutStatus) bool {
-	return s.unattended && len(s.changes) == 0 && isOrphan(now)
+	return s.mayAbort() && len(s.changes) == 0 && isOrphan(now)
 }
 
 // displacesUndo reports whether the run's change would keep the leader from undoing a blamed one, even if that holds
 // nobody back.
 func (s *setup) displacesUndo(now *wire.RolloutStatus) bool {
-	return s.unattended && len(s.changes) > 0 && isOrphan(now) && trees.CountBlamed(now.Counts) > 0
+	return s.unattended && s.takesOver && len(s.changes) > 0 && isOrphan(now) && trees.CountBlamed(now.Counts) > 0
 }
 
 func isOrphan(s *wire.RolloutStatus) bool {
@@ -32,32 +39,41 @@ func isOrphan(s *wire.RolloutStatus) bool {
 }
 
 // entrusts reports whether the record gets the settings with which the leader continues the run.
-func (s *setup) entrusts() bool { return s.inherits || s.unattended && len(s.changes) > 0 }
+func (s *setup) entrusts() bool {
+	return s.unattended && !s.hasToken && (s.inherits || len(s.changes) > 0)
+}
 
 // warnOfObstacles says so if the leader would not bring the rollout to its end. The store must have the record.
-func (n *narrator) warnOfObstacles(ctx context.Context, before *wire.RolloutStatus) {
+func (n *narrator) warnOfObstacles(ctx context.Context) {
 	warn := func(why string) {
 		cli.Notef(n.app, "warning: if this job dies, its rollout may stay stuck, because %s\n", why)
 	}
-	if !n.unattended {
-		if len(n.changes) == 0 && isOrphan(before) {
-			cli.Notef(n.app, "warning: without --unattended, this run stops the leader from continuing the rollout, and may leave a bad change in place\n")
-		}
+	switch {
+	case !n.unattended:
 		return
-	}
-	if !n.entrusts() {
+	case n.hasToken:
+		warn("the leader doesn't continue what runs under your fencing token")
+		return
+	case !n.entrusts():
 		warn("the leader was not going to continue it")
 		return
 	}
 	if n.check != "" {
 		warn("the leader can't run --check")
 	}
-	s, err := trees.ReadRollout(ctx, n.client, n.prefix, 1)
+	if n.bake >= longestBake {
+		warn("the leader can't finish a bake of a day or more")
+	}
+	s, err := trees.ReadRollout(ctx, n.client, n.prefix, 1, withStages)
 	if err != nil || !trees.IsUnderWay(s.Rollout) { // the next status shows the same to steering
 		return
 	}
-	if s.Rollout.Obstacle != "" {
+	lacksHistory := s.Stages.Trials.Obstacle != ""
+	switch {
+	case s.Rollout.Obstacle != "":
 		warn(term.Printable(s.Rollout.Obstacle))
+	case lacksHistory && !s.Stages.Retained:
+		warn("the store keeps no history, so the leader can't undo the change")
 	}
 }
 
@@ -117,8 +133,8 @@ func (p *pipeline) isOvertaken(ctx context.Context, t turn) bool {
 
 // nameTakeOver returns the flag that has asked for a take-over.
 func (r *Flags) nameTakeOver() string {
-	if r.unattended {
-		return "--" + UnattendedFlag
+	if r.flags.Changed(TakeOverFlag) {
+		return "--" + TakeOverFlag
 	}
-	return "--" + TakeOverFlag
+	return "--" + UnattendedFlag
 }

@@ -46,11 +46,7 @@ func (r *Flags) ReadToVerify(ctx context.Context, c *cli.Caller, prefix string) 
 	if !r.On {
 		return nil, nil
 	}
-	limit := namedConsumers
-	if r.takesOver {
-		limit = wire.MaxPage
-	}
-	s, err := trees.ReadRollout(ctx, c, prefix, limit)
+	s, err := trees.ReadRollout(ctx, c, prefix, wire.MaxPage)
 	return &s, err
 }
 
@@ -60,7 +56,14 @@ func (r *Flags) inspect(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.
 	if !r.On {
 		return false, nil
 	}
-	isExcused := r.takesOver && steering.HasOnlySickMachines(s) // they would not hold up a change either
+	if !r.isRequired() {
+		if err := checkInstances(ctx, c, s); r.givesWayTo(err) != nil { // a change would not be watched either
+			return false, nil
+		} else if err != nil {
+			return false, err
+		}
+	}
+	isExcused := steering.HasOnlySickMachines(s) // they would not hold up a change either
 	keepWorst(s)
 	switch {
 	case s.State == wire.RolloutRefused && !isExcused:
@@ -83,7 +86,7 @@ func (r *Flags) resume(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.
 		return err
 	}
 	if len(now.Changes) == 0 {
-		if r.HasTarget() && f.HasNotes(a) {
+		if f.HasNotes(a) {
 			cli.Notef(a, "The last change has not finished rolling out, so this run continues to watch it\n")
 		}
 		return r.Run(ctx, a, c, now, token, f)

@@ -29,8 +29,6 @@ var keys = slices.Concat(
 // onlyFlags are the flags that people may expect in a target.
 var onlyFlags = append([]string{"addr", "context", "auth-token-file", "cacert", "check", "no-lock", "reason", rollout.TakeOverFlag, rollout.UnattendedFlag, "wait", "yes"}, plans.ExceptionFlags...)
 
-var defaultStrategy = plans.Strategy{"rollout": "true", "stages": "each,25%", "bake": "1m", "repeat-trial": "true"}
-
 var choices = map[string][]string{
 	"files":  {"sections", "merged", "values"},
 	"format": {"yaml", "json", "toml", "env", "properties", "consul", "etcd"},
@@ -75,9 +73,6 @@ func (r *reader) read(text []byte) error {
 		return &textfile.Error{File: r.Path, Line: textfile.LineAt(text, at[0]), Text: "YAML takes this dash for a list\nFor standard input, write \"-\" with the quotes"}
 	}
 	if err != nil {
-		return err
-	}
-	if _, err := r.rolloutFlags.Adopt(defaultStrategy, r.Path); err != nil {
 		return err
 	}
 	for name, value := range yamlfile.Pairs(mapping) {

@@ -15,10 +15,7 @@ import (
 )
 
 // A failed download or template leaves a file that is blank, or that has an error message such as
-// "404: Not Found". Both are valid YAML. Targets of version 2 refuse them. Version 1 and flags only warn.
-
-// refusedByVersion2 ends the warnings of version 1 and flags.
-const refusedByVersion2 = "A target of version 2 refuses this"
+// "404: Not Found". Both are valid YAML.
 
 // replacement is a source or a section's file that has none of the stored keys, while a plan deletes several there.
 type replacement struct {
@@ -136,11 +133,8 @@ func isStored(have *trees.Tree, key string) bool {
 	return isValue || isLeased
 }
 
-// checkReplacements refuses the replacements that the user has not accepted, if the rules of version 2 apply.
+// checkReplacements refuses the replacements that the user has not accepted.
 func checkReplacements(w treefile.Tree, have *trees.Tree, changes []tree.Change) error {
-	if !w.Strict {
-		return nil
-	}
 	var problems, flags []string
 	var ifNew string
 	for _, r := range findReplacements(w, have, changes) {
@@ -161,15 +155,4 @@ func checkReplacements(w treefile.Tree, have *trees.Tree, changes []tree.Change)
 		"If somebody has rolled this change back, revert its commit.\n"+
 		"If it is meant to replace those keys, pass this once:\n  %s",
 		strings.Join(problems, "\n"), subject, ifNew, strings.Join(flags, " "))
-}
-
-// warnOfReplacements is checkReplacements for version 1 and flags.
-func warnOfReplacements(w treefile.Tree, have *trees.Tree, changes []tree.Change) (warnings []string) {
-	if w.Strict {
-		return nil
-	}
-	for _, r := range findReplacements(w, have, changes) {
-		warnings = append(warnings, fmt.Sprintf("%s: warning: %s. Check that it is not broken. %s", r.name, r.problem(), refusedByVersion2))
-	}
-	return firstWarnings(warnings)
 }

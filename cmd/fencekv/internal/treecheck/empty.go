@@ -24,20 +24,15 @@ func WarnOfEmpty(w treefile.Tree, changes []tree.Change) (notes []string) {
 	return notes
 }
 
-func warnOfEmptyFiles(layer treefile.Tree, changes []tree.Change) (warnings []string) {
+func warnOfEmptyFiles(layer treefile.Tree) (warnings []string) {
 	for _, e := range layer.Empty {
-		warning := e.Path + ": warning: " + e.Problem()
-		losesKeys := layer.IsWholeSource(e) && deletedKeys(changes) != nil
-		if losesKeys || !layer.MayBePlaceholder(e) {
-			warning += ". " + refusedByVersion2
-		}
-		warnings = append(warnings, warning)
+		warnings = append(warnings, e.Path+": warning: "+e.Problem())
 	}
 	return firstWarnings(warnings)
 }
 
 // warnOfKeylessSource warns if a source that is empty on purpose leaves only the keys of its overrides. A generator
-// that dies after its header looks the same. Version 1 refuses this.
+// that dies after its header looks the same. Only a target of version 2 gets this far.
 func warnOfKeylessSource(w treefile.Tree, have *trees.Tree, changes []tree.Change) []string {
 	if w.Layers == nil || w.HasEmptyBase() {
 		return nil
@@ -55,7 +50,7 @@ func warnOfKeylessSource(w treefile.Tree, have *trees.Tree, changes []tree.Chang
 // one section.
 func checkPlaceholders(w treefile.Tree, have *trees.Tree, changes []tree.Change) error {
 	source := w.AllLayers()[0]
-	if !w.Strict || source.Empty == nil {
+	if source.Empty == nil {
 		return nil
 	}
 	all := deletedKeys(changes)

@@ -42,7 +42,7 @@ func findUnmatched(w treefile.Tree, have *trees.Tree) []string {
 
 // CheckPrune refuses to delete keys while a pattern of --exclude matches none, because it may be a typo for one of
 // them. It also refuses if an override from standard input is empty, because the program before the pipe may have failed.
-// For a target of version 2, it refuses a file that is empty or replaces all stored keys.
+// And it refuses a file that is empty or replaces all stored keys.
 func CheckPrune(w treefile.Tree, have *trees.Tree, changes []tree.Change) error {
 	if err := cmp.Or(checkPlaceholders(w, have, changes), checkReplacements(w, have, changes)); err != nil {
 		return err

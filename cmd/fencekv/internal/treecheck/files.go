@@ -16,13 +16,13 @@ import (
 func WarnOfFiles(w treefile.Tree, have *trees.Tree, changes []tree.Change, prune bool) (warnings []string) {
 	layers := w.AllLayers()
 	for i, layer := range layers {
-		warnings = append(warnings, warnOfEmptyFiles(layer, changes)...)
+		warnings = append(warnings, warnOfEmptyFiles(layer)...)
 		if i > 0 {
 			warnings = slices.Concat(warnings, warnOfFolder(layers[0], layer), warnOfRootedFile(layer, layers[:i]))
 		}
 	}
 	if prune {
-		warnings = slices.Concat(warnings, warnOfKeylessSource(w, have, changes), warnOfReplacements(w, have, changes))
+		warnings = append(warnings, warnOfKeylessSource(w, have, changes)...)
 	}
 	return slices.Concat(warnings, warnOfLostOverrides(w, have, changes), warnOfUnusedAcceptance(w, have, changes))
 }

@@ -99,7 +99,7 @@ func isBlank(data []byte) bool {
 	return err == nil && !bytes.ContainsFunc(text, func(r rune) bool { return !unicode.IsSpace(r) && !textfile.IsInvisible(r) })
 }
 
-// MayBePlaceholder reports whether version 2 reads an empty file of t nevertheless. Its plan may still be refused.
+// MayBePlaceholder reports whether an empty file of t is read nevertheless. Its plan may still be refused.
 func (t Tree) MayBePlaceholder(e EmptyFile) bool {
 	switch {
 	case !t.IsWholeSource(e):
@@ -113,13 +113,13 @@ func (t Tree) MayBePlaceholder(e EmptyFile) bool {
 // IsWholeSource reports whether an empty file of t is neither an override nor a file of a directory.
 func (t Tree) IsWholeSource(e EmptyFile) bool { return !t.IsOverride && e.Path == t.Name }
 
-// checkEmpty turns the empty files that version 2 refuses into mistakes.
+// checkEmpty turns the empty files that are no placeholders into mistakes.
 func (t *Tree) checkEmpty() {
 	var tolerated []EmptyFile
 	for _, e := range t.Empty {
 		switch {
 		case slices.ContainsFunc(t.Mistakes, func(m *tree.Error) bool { return m.File == e.Path }): // its parser has refused it
-		case t.Strict && !t.MayBePlaceholder(e):
+		case !t.MayBePlaceholder(e):
 			t.Mistakes = append(t.Mistakes, &tree.Error{File: e.Path, Line: 1, Text: e.Problem()})
 		default:
 			tolerated = append(tolerated, e)

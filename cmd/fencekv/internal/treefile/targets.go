@@ -21,7 +21,7 @@ func IsTarget(data []byte) bool {
 	return targetMark.Match(text)
 }
 
-// isStrict reports whether the rules of version 2 apply.
+// isStrict reports whether files are read as a target of version 2 reads them.
 func (f *Flags) isStrict() bool { return f.TargetVersion >= 2 }
 
 // checkTargetInput refuses an empty standard input. The command line doesn't show that a target needs input, and
@@ -33,7 +33,7 @@ func (t *Tree) checkTargetInput(f *Flags) error {
 	return fmt.Errorf("standard input has no keys, but %s takes values from it\nPass them in, or check the program that should. Nothing was changed", textfile.Quote(f.Target))
 }
 
-// checkTargets refuses a target among the files of a target. Flags have always stored any YAML, so they only warn.
+// checkTargets refuses a target among the files.
 func (t *Tree) checkTargets(f *Flags) error {
 	var files []string
 	for key, v := range t.Tree {
@@ -49,6 +49,5 @@ func (t *Tree) checkTargets(f *Flags) error {
 	if f.Target != "" {
 		return fmt.Errorf("%s is a target, and would be stored as configuration\nKeep the files of source and override apart from targets, such as in config/. Nothing was changed", file)
 	}
-	t.Notes = append(t.Notes, file+": warning: is a target, but is read as configuration here. To use it as a target, give it without a prefix")
-	return nil
+	return fmt.Errorf("%s is a target, and would be stored as configuration\nGive it to apply without a prefix, and keep it apart from the files that it names. Nothing was changed", file)
 }
