@@ -18,6 +18,7 @@ type document struct {
 
 	prefix  string
 	change  *change
+	part    *part     // keys has only those in it
 	records bool      // the store keeps the kinds that settle chooses
 	keys    []doc.Key // as they are after change, in order
 	leased  []string  // keys that expire, which are not among them

@@ -23,6 +23,7 @@ type outline struct {
 	shown     bool // it says writeOnly: false
 	bounded   bool // it has a rule for numbers, such as maximum
 	fileMode  bool // its maximum is 0777 or 07777
+	relates   bool // see relatesFields
 
 	// For the same place in the value.
 	all     []*outline   // $ref and allOf
@@ -52,6 +53,7 @@ func (m *outliner) of(s *jsonschema.Schema) *outline {
 	mark := m.writeOnlyOf(s)
 	o := &outline{never: s.Bool != nil && !*s.Bool, writeOnly: s.WriteOnly || mark == true, shown: mark == false}
 	m.made[s] = o
+	o.relates = relatesFields(s)
 	o.bounded = cmp.Or(s.Minimum, s.Maximum, s.ExclusiveMinimum, s.ExclusiveMaximum, s.MultipleOf) != nil
 	o.fileMode = s.Maximum != nil && slices.Contains([]string{"511", "4095"}, s.Maximum.RatString())
 	same, inner := subschemas(s)

@@ -38,6 +38,9 @@ func changeOf(op fsm.Op) *change {
 }
 
 func (c *change) has(key string) bool {
+	if len(c.keys) == 1 { // load asks for each key of a tree
+		return key == c.keys[0]
+	}
 	_, has := c.puts[key]
 	return has
 }
@@ -70,10 +73,20 @@ func (c *Checker) checkTree(work *budget, state *fsm.State, change *change, tree
 	schema := change.schemaOf(state, tree)
 	refusal.Revision = schema.Now.Revision
 	d := &document{prefix: tree.Prefix, change: change, records: state.Level() >= fsm.Level3, work: work}
+	if _, isTxn := change.op.(*fsm.Txn); !isTxn && !change.has(tree.Schema) {
+		// After an error, the whole tree is compared, which reports it.
+		_ = c.validators.use(work.ctx, func(v *validator) error {
+			loaded, err := v.load(schema, work)
+			if err == nil {
+				d.part = d.findPart(state, loaded.outline)
+			}
+			return err
+		})
+	}
 	if d.load(state); !change.has(tree.Schema) {
 		d.leased = nil // they were compared with this schema when they were written
 	}
-	if len(d.violations) == 0 && (d.keys != nil || d.leased != nil) {
+	if len(d.violations) == 0 && (!d.isEmpty() || d.leased != nil) {
 		err := c.validators.use(work.ctx, func(v *validator) error { return v.validateTree(schema, d) })
 		invalid, ok := errors.AsType[*jsonschema.ValidationError](err)
 		if ok {
@@ -113,21 +126,26 @@ func (v *validator) validateTree(e *fsm.Entry, d *document) error {
 		}
 	}
 	d.dropJobRecords(place{schema.outline})
-	if len(d.keys) == 0 {
+	if d.isEmpty() {
 		return nil
 	}
 	d.settle(schema.outline)
 	d.top = doc.Arrange(d.keys)
-	if err := v.compare(schema, d.value(d.top)); err != nil || d.decimal == nil {
+	d.part.addSections(d.top)
+	compare := func() error { return d.part.excuseOthers(v.compare(schema, d.value(d.top))) }
+	if err := compare(); err != nil || d.decimal == nil {
 		return err
 	}
 	for k, text := range d.decimal {
 		k.Data = []byte(text)
 	}
-	return v.compare(schema, d.value(d.top))
+	return compare()
 }
 
-// load adds the keys that the tree has after its change.
+// isEmpty reports whether the tree has no keys after its change. One with a part has others.
+func (d *document) isEmpty() bool { return len(d.keys) == 0 && d.part == nil }
+
+// load adds the keys that the part has after the change. The limits count those of the whole tree.
 func (d *document) load(state *fsm.State) {
 	change, keys, bytes := d.change, 0, 0
 	d.jobs = map[string]bool{}
@@ -140,7 +158,9 @@ func (d *document) load(state *fsm.State) {
 		if state.Level() < fsm.Level3 && state.LeaseOfKey(key) != nil {
 			d.report(leaseViolation(key))
 		}
-		k.Name = key[len(d.prefix):]
+		if k.Name = key[len(d.prefix):]; !d.part.has(k.Name) {
+			return true
+		}
 		d.keys = append(d.keys, k)
 		if isJobRecord(state, k.ContentType) {
 			d.jobs[k.Name] = true
