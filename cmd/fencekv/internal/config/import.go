@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,6 +19,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treecheck"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -28,9 +31,10 @@ func ImportCommand(a *cli.App) *cobra.Command {
 		Long: `Load the values of a file or directory under a prefix. It reads the same formats
 as apply, and takes the lock of the prefix, or uses the token you give.
 
-Each value is a write of its own, so readers can see a part of them. A value
-that the store refuses is reported with its line, and the others are still
-written. The exit code is then that of the last refusal.
+Each value is a write of its own, so readers can see a part of them. Only those
+under a tree schema are checked and written together. A value that the store
+refuses is reported with its line, and the others are still written. The exit
+code is then that of the last refusal.
 
 Keys that already have their value are left alone, so you can run it again. To
 change keys together, or to delete those that are not in the file, use apply.`,
@@ -94,19 +98,17 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *plans.F
 			}
 			p.NoteHotfixesSince(ctx, a, f, reviewed)
 		}
-		run, partOf := &importRun{app: a, plan: p}, p.PartOf(f)
 		sent, hide := a.Progress.ShowCount("writing the values", len(p.Changes))
 		defer hide()
-		for _, part := range p.Split(client.MaxBatch) {
-			results, err := c.Batch(ctx, p.Ops(part), client.Fence(token), client.Reason(f.Reason), partOf)
-			if err == nil {
-				err = run.count(part, results)
-			}
-			if err != nil {
+		run := &importRun{
+			app: a, client: c.Client, plan: p, sent: sent,
+			options: []client.WriteOption{client.Fence(token), client.Reason(f.Reason), p.PartOf(f)},
+		}
+		for _, part := range p.Split(fsm.MaxTxnOps) {
+			if err := run.write(ctx, part); err != nil {
 				cli.Notef(a, "fencekv: the import has stopped after at least %d of %d values\nRun the command again for the rest. The error below is only about the last part.\n", run.Written, len(p.Changes))
 				return plans.ExplainFailure(a, err, nil)
 			}
-			sent.Add(int64(len(part)))
 		}
 		if run.Refused == 0 {
 			f.NoteHeld(a)
@@ -120,9 +122,38 @@ type importRun struct {
 	Written int `json:"written"`
 	Refused int `json:"refused"`
 
-	app  *cli.App
-	plan *plans.Plan
-	exit cli.ExitStatus // of the last refusal
+	app     *cli.App
+	client  *client.Client
+	plan    *plans.Plan
+	options []client.WriteOption
+	sent    *atomic.Int64
+	exit    cli.ExitStatus // of the last refusal
+}
+
+// write writes changes, which must fit into a transaction. It returns an error if the import can't continue.
+func (r *importRun) write(ctx context.Context, changes []tree.Change) error {
+	together, err := r.writeTogether(ctx, r.underTreeSchemas(ctx, changes))
+	if err != nil {
+		return err
+	}
+	written := map[string]bool{}
+	for _, c := range together {
+		written[c.Key] = true
+	}
+	r.Written += len(together)
+	r.sent.Add(int64(len(together)))
+	rest := slices.DeleteFunc(slices.Clone(changes), func(c tree.Change) bool { return written[c.Key] })
+	for batch := range slices.Chunk(rest, client.MaxBatch) {
+		results, err := r.client.Batch(ctx, r.plan.Ops(batch), r.options...)
+		if err == nil {
+			err = r.count(batch, results)
+		}
+		if err != nil {
+			return err
+		}
+		r.sent.Add(int64(len(batch)))
+	}
+	return nil
 }
 
 // count prints the refusals among results. It returns an error if the import can't continue, because
