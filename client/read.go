@@ -129,11 +129,7 @@ type ListedKey = wire.ListedKey
 // List returns one page of the keys that begin with prefix, in order. An empty prefix means all
 // keys. Use All if you don't want to deal with pages.
 func (c *Client) List(ctx context.Context, prefix string, options ...ReadOption) (*Page, error) {
-	op := newList(prefix, options)
-	if calltrace.Of(ctx) != nil { // the command line prints the node's JSON
-		return send[Page](ctx, c, op)
-	}
-	page, _, err := c.readPage(ctx, op, link.TypeList)
+	page, _, err := readPage(ctx, c.doTraced, newList(prefix, options), link.TypeList)
 	return page.Page, err
 }
 
@@ -189,11 +185,11 @@ func (c *Client) pages(ctx context.Context, prefix string, options []ReadOption,
 		// Long pages save round trips, but must arrive within a try. So they are only for a fast line.
 		mayGrow, grown := !asTree && !op.Query.Has("limit"), false
 		for {
-			page, answer, err := c.readPage(ctx, op, form)
+			page, answer, err := readPage(ctx, c.do, op, form)
 			if grown && errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 				mayGrow = false
 				op.Query.Del("limit")
-				page, answer, err = c.readPage(ctx, op, form)
+				page, answer, err = readPage(ctx, c.do, op, form)
 			}
 			if err != nil {
 				yield(storePage{}, err)
@@ -218,9 +214,9 @@ func (c *Client) pages(ctx context.Context, prefix string, options []ReadOption,
 }
 
 // readPage asks for a page in a compact form. The node may respond with JSON instead.
-func (c *Client) readPage(ctx context.Context, op Call, form string) (page storePage, a *Answer, err error) {
+func readPage(ctx context.Context, do func(context.Context, Call) (*Answer, error), op Call, form string) (page storePage, a *Answer, err error) {
 	op.Header, op.wantsPage = http.Header{"Accept": {form}}, true
-	if a, err = c.do(ctx, op); err != nil {
+	if a, err = do(ctx, op); err != nil {
 		return page, nil, err
 	}
 	if a.page != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/httpapi/wire/link"
 	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
@@ -60,7 +61,8 @@ func (p *CurlPrinter) RoundTrip(r *http.Request) (*http.Response, error) {
 func (p *CurlPrinter) print(r *http.Request, bodyArg string) {
 	words := []string{"curl", "-sS", "-X", r.Method, r.URL.String()}
 	for _, name := range slices.Sorted(maps.Keys(r.Header)) {
-		if name != "Authorization" {
+		isCompact := name == "Accept" && r.Header.Get(name) == link.TypeList // curl's user wants JSON
+		if name != "Authorization" && !isCompact {
 			words = append(words, "-H", name+": "+r.Header.Get(name))
 		}
 	}

@@ -1,6 +1,7 @@
 package term
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"slices"
@@ -91,7 +92,7 @@ func widthOf(columns []column) int {
 func (s Sheet) columns() []column {
 	var all []column
 	for _, head := range s.Head {
-		all = append(all, column{strings.ToUpper(head)})
+		all = append(all, append(make(column, 0, 1+len(s.Rows)), strings.ToUpper(head)))
 	}
 	for _, row := range s.Rows {
 		if s.Head == nil && row[1] == "" {
@@ -100,7 +101,9 @@ func (s Sheet) columns() []column {
 		if all == nil {
 			all = make([]column, len(row))
 		}
-		row = slices.Concat(row, make([]string, len(all))) // a row may be short
+		if len(row) < len(all) {
+			row = slices.Concat(row, make([]string, len(all)))
+		}
 		for i := range all {
 			all[i] = append(all[i], Printable(row[i]))
 		}
@@ -110,24 +113,37 @@ func (s Sheet) columns() []column {
 
 // table aligns the columns and wraps the last one.
 func (s Sheet) table(on Screen, columns []column) string {
-	lines := make([]string, len(columns[0]))
-	indent := 0
-	for i, c := range columns {
-		width := c.width() + columnGap
-		for row, cell := range c {
-			tint := s.colours[cell]
-			if s.Head != nil && row == 0 {
-				tint = Bold
-			}
-			if i < len(columns)-1 {
-				lines[row] += on.Paint(tint, cell) + strings.Repeat(" ", width-TextWidth(cell))
-			} else {
-				lines[row] = strings.TrimRight(lines[row]+on.Paint(tint, on.WrapAt(indent, cell)), " ")
-			}
-		}
-		indent += width
+	last, indent := len(columns)-1, 0
+	widths := make([]int, last)
+	for i := range widths {
+		widths[i] = columns[i].width() + columnGap
+		indent += widths[i]
 	}
-	return strings.Join(lines, "\n") + "\n"
+	size := len(columns[last]) * (indent + 1)
+	for _, cell := range columns[last] {
+		size += len(cell)
+	}
+	var all strings.Builder // a list can have a million rows
+	all.Grow(size)
+	var line []byte
+	for row, lastCell := range columns[last] {
+		tintOf := func(cell string) Colour {
+			if s.Head != nil && row == 0 {
+				return Bold
+			}
+			return s.colours[cell]
+		}
+		line = line[:0]
+		for i, width := range widths {
+			cell := columns[i][row]
+			line = append(line, on.Paint(tintOf(cell), cell)...)
+			line = append(line, strings.Repeat(" ", width-TextWidth(cell))...)
+		}
+		line = append(line, on.Paint(tintOf(lastCell), on.WrapAt(indent, lastCell))...)
+		all.Write(bytes.TrimRight(line, " "))
+		all.WriteByte('\n')
+	}
+	return all.String()
 }
 
 func (s Sheet) blocks(on Screen) string {
@@ -189,11 +205,30 @@ func (s Screen) fill(indent int, words []string) string {
 }
 
 // TextWidth returns how many columns of a terminal s takes.
-func TextWidth(s string) int { return text.StringWidthWithoutEscSequences(s) }
+func TextWidth(s string) int {
+	if isPlainASCII(s) {
+		return len(s)
+	}
+	return text.StringWidthWithoutEscSequences(s)
+}
+
+// isPlainASCII reports whether each byte of s is a visible character or a space. That shortcut is for long lists,
+// see make bench NAME=commands.
+func isPlainASCII(s string) bool {
+	for i := range len(s) {
+		if s[i] < ' ' || s[i] > '~' {
+			return false
+		}
+	}
+	return true
+}
 
 // Printable returns s. It quotes s if it has control characters, which could send commands to the
 // terminal.
 func Printable(s string) string {
+	if isPlainASCII(s) {
+		return s
+	}
 	if utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return s
 	}
