@@ -8,7 +8,10 @@ import (
 
 func writeProperties(t Tree) ([]byte, error) {
 	return writeLines(t, func(key string, v Value) (string, error) {
-		return escapeProperty(key, " =:#!") + "=" + escapeProperty(v.Text(), ""), checkPlainText(v, ".properties")
+		if err := checkPlainText(v, ".properties"); err != nil {
+			return "", err
+		}
+		return escapeProperty(key, " =:#!") + "=" + escapeProperty(v.Text(), ""), nil
 	})
 }
 

@@ -1,6 +1,7 @@
 package tree_test
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"testing"
@@ -52,5 +53,18 @@ func BenchmarkWrite(b *testing.B) {
 		}
 		run(fmt.Sprint("keys=", size), many, tree.YAML, tree.JSON, tree.TOML, tree.Env)
 		run(fmt.Sprint("depth=", size), tree.Tree{"v": nestedList(size)}, tree.YAML, tree.JSON, tree.TOML)
+	}
+}
+
+// If this fails, an export needs many times the size of its binary values, only to refuse them.
+func TestBinaryValuesAreRefusedBeforeEscaping(t *testing.T) {
+	binary := tree.Tree{"a": {Data: bytes.Repeat([]byte{0xff}, 1<<16)}}
+	allocations := testing.AllocsPerRun(1, func() {
+		if _, err := tree.Write(binary, tree.Properties); err == nil {
+			t.Error("a binary value was written")
+		}
+	})
+	if allocations > 100 {
+		t.Errorf("the refusal took %.0f allocations", allocations)
 	}
 }
