@@ -25,7 +25,7 @@ func File(name string) (contents []byte, contentType string, err error) {
 	name = cmp.Or(name, "index.html")
 	switch name {
 	case "fencekv.js":
-		contents = []byte(javascript.Source)
+		contents = []byte(javascript.Source())
 	case "pages.css":
 		contents, err = pageStyles()
 	default:

@@ -6,21 +6,20 @@ import (
 	"embed"
 	"io/fs"
 	"strings"
+	"sync"
 )
 
 //go:embed fencekv.js lib/*.js
 var files embed.FS
 
-// Source is the module fencekv.js, with all that it imports, as one file.
-var Source = join()
+// Source returns the module fencekv.js, with all that it imports, as one file.
+var Source = sync.OnceValue(join)
 
 // join needs each import on one line, and no name at the top level of two files.
-// It runs at the start of every command, so it avoids copies (make bench NAME=footprint).
 func join() string {
 	names, _ := fs.Glob(files, "lib/*.js") // the pattern is valid
 	names = append(names, "fencekv.js")
 	var all strings.Builder
-	all.Grow(sizeOf(names))
 	for _, name := range names {
 		text, _ := files.ReadFile(name) // it is embedded
 		for line := range bytes.Lines(text) {
@@ -38,12 +37,4 @@ func join() string {
 		}
 	}
 	return all.String()
-}
-
-func sizeOf(names []string) (size int) {
-	for _, name := range names {
-		info, _ := fs.Stat(files, name) // it is embedded
-		size += int(info.Size())
-	}
-	return size
 }

@@ -39,7 +39,7 @@ func TestJavaScriptTypes(t *testing.T) {
 		t.Skip("needs TypeScript: apt-get install node-typescript")
 	}
 	p := newNodeProject(t)
-	p.write("implementation.js", "// @ts-nocheck\n"+javascript.Source+"export { Config, Lock, Registration };\n")
+	p.write("implementation.js", "// @ts-nocheck\n"+javascript.Source()+"export { Config, Lock, Registration };\n")
 	answers := `import type * as declared from "fencekv"; import type { Describes, True } from "./types.js";`
 	for name, answer := range map[string]any{
 		"Written": wire.Written{}, "Committed": wire.Committed{}, "Granted": wire.Granted{}, "Renewed": wire.Renewed{},

@@ -75,7 +75,7 @@ func TestJavaScript(t *testing.T) {
 // The console loads the client as one file. With -short, this has only the cases of single calls.
 func TestJavaScriptInOneFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "fencekv.mjs")
-	if err := os.WriteFile(file, []byte(javascript.Source), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(javascript.Source()), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	command := javaScriptAdapter(t, file)
