@@ -34,6 +34,7 @@ type pipeline struct {
 	close     context.CancelCauseFunc
 	work      chan struct{} // wakes run; holds one
 	responded chan struct{} // wakes await; holds one
+	stirred   chan struct{} // wakes rest; holds one
 
 	// Guarded by mu.
 	mu        sync.Mutex

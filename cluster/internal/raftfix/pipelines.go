@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -22,7 +23,8 @@ const reopenAfter = time.Second
 // A pipeline knows only success. Anything else closes it, and Raft's calls are sent again, beginning with the one that
 // waits. So Raft alone repairs logs, and no state of a pipeline can leave a member behind.
 type pipelines struct {
-	node *Raft
+	node        *Raft
+	lastOffered atomic.Uint64 // the index of the newest entry, which may not be in the log yet
 
 	mu     sync.Mutex
 	newest map[raft.ServerID]*pipeline // open or not
@@ -44,7 +46,7 @@ func (ps *pipelines) open(id raft.ServerID, q *raft.AppendEntriesRequest) {
 	}
 	p := &pipeline{
 		node: ps.node, to: id, at: ps.node.hooks.AddressOf(id), header: q.RPCHeader, term: q.Term, opened: time.Now(),
-		work: make(chan struct{}, 1), responded: make(chan struct{}, 1),
+		work: make(chan struct{}, 1), responded: make(chan struct{}, 1), stirred: make(chan struct{}, 1),
 	}
 	p.ctx, p.close = context.WithCancelCause(context.Background())
 	ps.newest[id] = p
@@ -84,6 +86,8 @@ func (ps *pipelines) closeAll() {
 // Only commands go ahead of the disk. If one of two voters had its own removal and the leader lost it, the leader could
 // never get that vote, and the other would never ask for one.
 func (ps *pipelines) offer(entries []*raft.Log) {
+	ps.lastOffered.Store(entries[len(entries)-1].Index)
+	defer ps.endRests()
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if len(ps.newest) == 0 || slices.ContainsFunc(entries, isRaftsOwn) {

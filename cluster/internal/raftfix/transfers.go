@@ -131,6 +131,7 @@ func (t *Transfers) awaitFit(ctx context.Context, voters []raft.Server, then Aft
 	}
 	t.expect(map[raft.ServerID]uint64{}, newEntry)
 	defer t.expect(nil, 0)
+	t.node.pipelines.endRests()
 	patience := t.Patience(voters)
 	addEntry := sync.OnceFunc(func() { t.life.Run(func() { t.node.raft.Load().Barrier(patience) }) })
 	look, limit := time.NewTicker(t.heartbeat/100), time.After(patience)
@@ -221,6 +222,13 @@ func (t *Transfers) refusal(voters []raft.Server) error {
 		obstacles = append(obstacles, cmp.Or(t.obstacle(s), NameOf(s.ID)+" responded too late"))
 	}
 	return fmt.Errorf("leadership was not transferred: %s", strings.Join(obstacles, ", "))
+}
+
+// needCalls reports whether rules 2 or 3 wait for a member's responses, or soon may.
+func (t *Transfers) needCalls(id raft.ServerID, term uint64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.underWay) > 0 || t.draining[memberInTerm{id, term}] > 0
 }
 
 // noteAccepted notes that a member has accepted q, which is no heartbeat. If q had all the entries that

@@ -1,0 +1,55 @@
+package raftfix
+
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// restsPerTimeout is how many empty calls a member gets in a heartbeat timeout, at most. They keep the leader in
+// office if the connection for heartbeats stalls.
+const restsPerTimeout = 3
+
+// rest holds back an empty call that would tell the member nothing. Raft makes one every few round trips to announce
+// commits, which a pipeline does by itself. Those calls were half the work of an idle cluster, see make bench NAME=idle.
+//
+// A rest ends at once with a new entry, a transfer, or the end of the pipeline. So Raft's own pace returns whenever
+// something depends on it. rest returns true if q is needless, because there are entries to send.
+func (p *pipeline) rest(q *raft.AppendEntriesRequest) (needless bool) {
+	select {
+	case <-p.stirred: // before the check, so that no reason to wake is lost
+	default:
+	}
+	if !p.mayRest(q) {
+		return false
+	}
+	end := time.NewTimer(p.node.cfg.Heartbeat / restsPerTimeout)
+	defer end.Stop()
+	select {
+	case <-p.stirred:
+		return p.node.pipelines.lastOffered.Load() > q.PrevLogEntry
+	case <-end.C:
+	case <-p.ctx.Done():
+	}
+	return false
+}
+
+// mayRest reports whether the member has confirmed the whole log, that is committed, and no transfer counts the calls.
+func (p *pipeline) mayRest(q *raft.AppendEntriesRequest) bool {
+	if len(q.Entries) > 0 || q.LeaderCommitIndex < q.PrevLogEntry || p.node.pipelines.lastOffered.Load() > q.PrevLogEntry {
+		return false
+	}
+	p.mu.Lock()
+	confirmed := p.connected && p.stored >= q.PrevLogEntry
+	p.mu.Unlock()
+	return confirmed && !p.node.hooks.Transfers.needCalls(p.to, p.term) && p.check() == nil
+}
+
+// endRests wakes the calls that rest.
+func (ps *pipelines) endRests() {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for _, p := range ps.newest {
+		wake(p.stirred)
+	}
+}
