@@ -131,6 +131,10 @@ func removedFrom(pkg string, names ...string) (patterns []string) {
 // privateEdits adapt the release's tests where they know more than a program may: internals of a
 // client, or the words of a message. They must change nothing that the manual promises.
 var privateEdits = []edit{
+	// The folder of the JavaScript client also has the Go package that embeds it.
+	{"console/console.go", "javascript.Source", "javascript.Source()"},
+	{"test/clients/contract/clients_test.go", "javascript.Source", "javascript.Source()"},
+	{"test/clients/javascript_test.go", "javascript.Source", "javascript.Source()"},
 	// Programs must accept the fields and values that a release adds. Its own tests don't.
 	{"test/kit/apicheck/check.go", "if Exempt(r.Method) {", "if true {"},
 	{"test/kit/harness/client.go", "d.DisallowUnknownFields()", ""},
