@@ -31,10 +31,11 @@ func findSickServices(all []judged) (found []wire.SickService) {
 	return firstOf(found, maxNamed)
 }
 
-// findFailingChecks returns the rows for wire.FailingChecks.
+// findFailingChecks returns the rows for wire.FailingChecks. It leaves out those that try a change of another prefix.
 func findFailingChecks(rows []*row) (failing []*row) {
 	for _, r := range rows {
-		if r.state == wire.ConsumerTrying && r.process.CheckFailure != "" {
+		isChanged := func(c *changes) bool { return c.since(r.process.lastHealthy().complete()) }
+		if r.state == wire.ConsumerTrying && r.process.CheckFailure != "" && r.scope.anyChanges(r.prefixes, isChanged) {
 			failing = append(failing, r)
 		}
 	}

@@ -104,7 +104,7 @@ function wasEndedByOthers({ endedBy, at }) {
 }
 
 function endingFinding(rollout) {
-  const { prefix, phase, failure, endedByNode } = rollout;
+  const { prefix, phase, failure } = rollout;
   const isKept = phase === "done";
   return {
     id: `ended ${prefix}`,
