@@ -71,7 +71,7 @@ func TestOverriddenKeyIsNoSuspect(t *testing.T) {
 		f.heals(f.pipeline, f.advice(f.pipeline, api.own, ""), map[string]string{api.own + "workers": "1"})
 
 		// The undo of a change takes all its keys back.
-		f.run("apply - cfg/defaults/", "{timeout: 5s, log: bad}", 0, "")
+		f.run("apply - cfg/defaults/ --rollout=false", "{timeout: 5s, log: bad}", 0, "")
 		f.try(api)
 		f.heals(f.pipeline, f.advice(f.pipeline, api.own, ""), map[string]string{"cfg/defaults/timeout": "4s", "cfg/defaults/log": "info"})
 
