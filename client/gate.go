@@ -18,7 +18,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// Stages makes Follow take part in `fencekv apply --rollout --stages`. Until your program is admitted to
+// Stages makes Follow take part in the stages of `fencekv apply`. Until your program is admitted to
 // such a change, its Trees have the previous values of those keys. Pass [Report] too. Otherwise rollouts
 // don't see your program, and admit it with their last stage.
 func Stages() FollowOption { return func(f *follower) { f.staged = true } }

@@ -44,7 +44,7 @@ type ReporterOptions struct {
 }
 
 // Reporter tells the store whether your program works with its keys. `fencekv rollout status` shows
-// that, and `fencekv apply --rollout` undoes a change that is refused. The [Report] option of Follow
+// that, and `fencekv apply` undoes a change that is refused. The [Report] option of Follow
 // is the short way to use it.
 //
 // It writes in the background, to a key like that of a [Registration]. That needs the right rollout
@@ -315,7 +315,7 @@ func (r *Reporter) stopDelay() {
 }
 
 // Report makes Follow call use with each Tree, and tell the store the result, see [Reporter]. If use
-// returns an error, Follow yields that instead of the Tree, and `fencekv apply --rollout` undoes the change.
+// returns an error, Follow yields that instead of the Tree, and `fencekv apply` undoes the change.
 func Report(use func(*Tree) error) FollowOption { return func(f *follower) { f.use = use } }
 
 // reportTo makes the follower pass each Tree to use before the caller gets it.

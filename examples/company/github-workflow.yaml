@@ -6,8 +6,9 @@
 # - Let the environment production require an approval.
 # - Keep each rollout in a separate step that begins with exec. Cancel signals only the step's shell,
 #   and apply must get that signal to undo its change.
-# - Keep --unattended. The leader then finishes or undoes the rollout of a killed job, and a stuck
-#   rollout doesn't refuse the next merge. So a failed job can have a live change.
+# - If a job is killed, the leader finishes or undoes its rollout, so a failed job can have a live
+#   change. A cancel that comes only as SIGKILL, as in a job with container:, stops no rollout.
+#   To stop one, on-call runs: fencekv rollout abort cfg/prod/
 # - --run stops the rerun of an old commit, unless that is from before you added the flag. Its number
 #   counts the commits, which needs the history. If the store has a higher one from another counter,
 #   add a constant. Never commit --force-run, because a rerun of that commit would go backwards.
@@ -48,11 +49,11 @@ jobs:
         with: {fetch-depth: 0}
       - id: commit
         run: echo "number=$(git rev-list --count HEAD)" >>"$GITHUB_OUTPUT"
-      - run: exec ./trailers.sh fencekv apply staging.target.yaml --yes --unattended --run "$RUN_NUMBER" --reason "$MESSAGE"
+      - run: exec ./trailers.sh fencekv apply staging.target.yaml --yes --run "$RUN_NUMBER" --reason "$MESSAGE"
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_STAGE }}
           RUN_NUMBER: ${{ steps.commit.outputs.number }}
-      - run: ./trailers.sh fencekv diff prod.target.yaml --unattended --out prod.plan
+      - run: ./trailers.sh fencekv diff prod.target.yaml --out prod.plan
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_STAGE }}
       - uses: actions/upload-artifact@v4
@@ -64,7 +65,7 @@ jobs:
     steps:
       - uses: actions/download-artifact@v4
         with: {name: plan}
-      - run: exec fencekv apply prod.plan --unattended --run "$RUN_NUMBER" --reason "$MESSAGE"
+      - run: exec fencekv apply prod.plan --run "$RUN_NUMBER" --reason "$MESSAGE"
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_RELEASE }}
           RUN_NUMBER: ${{ needs.stage.outputs.number }}

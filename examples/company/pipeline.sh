@@ -10,7 +10,10 @@
 # changes nothing. The counter of your CI won't do, because a restart gets a new number.
 #
 # In a step of CI, write "exec ./pipeline.sh ...". Cancel signals only the step's shell, and apply must
-# get that signal to undo its change.
+# get that signal to undo its change. After SIGKILL, the leader continues the rollout. To stop it,
+# on-call runs: fencekv rollout abort cfg/prod/
+#
+# With --rollout, a job fails if no instance runs that could try the change.
 set -eu
 bake=${BAKE:-5m}
 
@@ -40,12 +43,12 @@ case ${1:-} in
     ;;
   stage)
     rm -f prod.plan # if staging fails, there must be nothing to release
-    from_files apply staging --yes --rollout --unattended --repeat-trial --bake "$bake" \
+    from_files apply staging --yes --rollout --bake "$bake" \
       ${RUN_NUMBER:+--run "$RUN_NUMBER"} --reason "${2:?give a reason}"
     from_files diff prod --out prod.plan
     ;;
   release)
-    exec fencekv apply prod.plan --rollout --unattended --repeat-trial --stages each,25% --bake "$bake" \
+    exec fencekv apply prod.plan --rollout --bake "$bake" \
       ${RUN_NUMBER:+--run "$RUN_NUMBER"} --reason "${2:?give a reason}"
     ;;
   *)

@@ -51,7 +51,7 @@ func (r *fleetRun) rollout(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(ctx, r.fleet.bound)
 	defer cancel()
 	apply := exec.CommandContext(limited, r.fencekv, "apply", "-", fleet.Layers(0)[1], "--format", "yaml",
-		"--rollout", "--stages", "each,25%", "--min-consumers", fmt.Sprint(r.plan.Instances))
+		"--bake", "0s", "--min-consumers", fmt.Sprint(r.plan.Instances))
 	apply.Stdin = strings.NewReader("staged: true\n")
 	apply.Env = append(os.Environ(),
 		"FENCEKV_ADDR="+strings.Join(r.plan.Endpoints, ","), "FENCEKV_CACERT="+r.plan.CA, "FENCEKV_AUTH_TOKEN="+r.plan.AdminSecret)

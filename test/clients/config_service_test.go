@@ -72,7 +72,7 @@ func (s *configService) put(key, value string) (revision uint64) {
 
 // rollOut begins to set web/mode, with one canary.
 func (s *configService) rollOut(mode string, flags ...string) func(code int, text string) {
-	return s.run("mode: "+mode, append([]string{"apply", "-", s.root + "web/", "--rollout", "--stages", "1"}, flags...)...)
+	return s.run("mode: "+mode, append([]string{"apply", "-", s.root + "web/", "--rollout", "--stages", "1", "--bake", "0s"}, flags...)...)
 }
 
 func (s *configService) run(input string, args ...string) func(code int, text string) {

@@ -102,8 +102,9 @@ type rollout struct {
 // startRollout returns when one exec tries the value, and the other waits for its turn.
 func (f *fleet) startRollout(binary, value string) *rollout {
 	f.write("web.yaml", "release: "+value)
+	f.write("web.target.yaml", "fencekvTarget: 2\nprefix: web/\nsource: web.yaml\nprune: false\nstages: []\nbake: 0s\nrepeat-trial: false\n")
 	r := &rollout{fleet: f, value: value}
-	r.pipeline = f.start("apply-"+value, binary, "apply", "web.yaml", "web/", "--rollout", "--rollout-timeout", "1h", "--min-consumers", "4")
+	r.pipeline = f.start("apply-"+value, binary, "apply", "web.target.yaml", "--rollout-timeout", "1h", "--min-consumers", "4")
 	r.checkUnderWay()
 	return r
 }

@@ -125,7 +125,7 @@ func writeStops(d *desk) {
 		<-canary.Ended()
 		d.write("a", "")
 	}
-	pipeline := d.background("apply", "apply", "prod.target.yaml")
+	pipeline := d.background("apply", "apply", "prod.target.yaml", "--unattended=false")
 	defer pipeline.Kill()
 	harness.Await(d.t, "the first trial", d.isOnTrial)
 	stopCanary()

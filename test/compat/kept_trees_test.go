@@ -40,7 +40,7 @@ func useTrees(d *desk) {
 		d.same("the revision after applying the same values", fmt.Sprint(d.node.Entry(d.t, "app/replicas").Revision), fmt.Sprint(before))
 		d.refused("name", d.binary, "delete", "app/name")
 		d.refused("quota", d.binary, "put", "app/fourth", "1")
-		d.fencekv("apply", "more.yaml", "app/")
+		d.fencekv("apply", "more.yaml", "app/", "--replace-hotfix", "replicas") // the rollback is one
 		d.same("the changed tree", d.fencekv("export", "app/", "--typed"), strings.Replace(tree, "3", "4", 1))
 		d.fencekv("rollback", "app/", "--yes")
 		d.same("the tree after a rollback", d.fencekv("export", "app/", "--typed"), tree)

@@ -70,7 +70,7 @@ func abandonStages(d *desk, size string) {
 	harness.Await(d.t, "two consumers", func() bool {
 		return decode[wire.RolloutStatus](d.t, d.node.Send(d.t, "GET", wire.RouteRollouts+"/prod/", nil, nil).Body).Counts.Healthy == 2
 	})
-	pipeline := d.background("apply", "apply", "prod.yaml", "prod/", "--rollout", "--stages", size, "--bake", "1h")
+	pipeline := d.background("apply", "apply", "prod.yaml", "prod/", "--unattended=false", "--stages", size, "--bake", "1h")
 	defer pipeline.Kill()
 	harness.Await(d.t, "the first stage", func() bool { return d.read("a") != d.read("b") })
 	d.same("the release that is held back", d.fencekv(printRelease...), "1\n")
@@ -100,7 +100,7 @@ func writeTrials(d *desk) {
 		harness.Await(d.t, "the end of the canary", func() bool { return !d.isOnTrial() })
 		d.write("a", "")
 	}
-	pipeline := d.background("apply", "apply", "prod.yaml", "prod/", "--rollout", "--repeat-trial", "--stages", "1", "--bake", "1h")
+	pipeline := d.background("apply", "apply", "prod.yaml", "prod/", "--unattended=false", "--stages", "1", "--bake", "1h")
 	defer pipeline.Kill()
 	harness.Await(d.t, "the first trial", d.isOnTrial)
 	killCanary()

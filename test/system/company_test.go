@@ -59,7 +59,11 @@ $ become review && fencekv diff staging.target.yaml
 …
 $ fencekv access apply access.yaml --dry-run
 …
-$ export BAKE=0s; ./pipeline.sh review
+$ export BAKE=0s; ./pipeline.sh review   # fails
+…
+fencekv: this plan would revert a hotfix. Nothing was changed
+…
+$ echo 'db: {user: web, pool: 4}' >config/web.yaml; ./pipeline.sh review
 …
 + review secrets/ = "read"
 …
@@ -79,13 +83,13 @@ $ sed -i s/sandbox/sandbox2/ environments/staging.yaml
 $ sed -i 's/timeout: 10/timeout: 20/' environments/prod.yaml
 $ ./pipeline.sh stage 'Both files' && become release && BAKE=1s ./pipeline.sh release $'Both\n\nfiles'
 …
-stage 1 of … (each)
+stage 1 of 3: one instance of each service
 3 of 3 admitted consumers healthy, 3 held back, baking for 1s
 …
 rolled out: 6 of 6 consumers healthy
 $ grep -h timeout=20 demo/run/prod-*-2.log; tail -n 1 demo/run/staging-api-1.log
 timeout=20 payments=https://pay.example/
-Settings(timeout=20, host='db.prod.example', pool=8)
+Settings(timeout=20, host='db.prod.example', pool=4)
 timeout=20 threads=2
 timeout=30 payments=https://sandbox2.pay.example/
 $ ./pipeline.sh release again

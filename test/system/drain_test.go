@@ -64,11 +64,11 @@ listen web
 	stopRequests := d.sendRequests()
 
 	d.enter("a good change for all at once")
-	d.run("echo 'color: green' | fencekv apply - app/web/ --yes --rollout")
+	d.run("echo 'color: green' | fencekv apply - app/web/ --yes --stages= --bake 0s")
 	d.serves("a-green", "b-green")
 
 	d.enter("a bad change")
-	out, err := d.try("echo 'color: bad' | fencekv apply - app/web/ --yes --rollout --stages each --bake 1s")
+	out, err := d.try("echo 'color: bad' | fencekv apply - app/web/ --yes --stages each --bake 1s")
 	if err == nil || !strings.Contains(out, "rolled back: 2 of 2 consumers healthy") {
 		t.Errorf("the bad change ended with %v:\n%s", err, out)
 	}

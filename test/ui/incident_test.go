@@ -53,7 +53,7 @@ func TestCrashLoop(t *testing.T) {
 // If this fails, whoever may not read passwords is told that held-back instances were healthy with a bad change.
 func TestFailedStageWithPasswords(t *testing.T) {
 	p, prints := startIncident(t)
-	prints(`echo 'mode: leaky' | fencekv apply - cfg/web/ --rollout --stages 1 --bake 1h --reason tuning >pipeline.log 2>&1 &
+	prints(`echo 'mode: leaky' | fencekv apply - cfg/web/ --unattended=false --repeat-trial=false --stages 1 --bake 1h --reason tuning >pipeline.log 2>&1 &
 		shows 'baking'; kill -KILL $!; fencekv locks revoke cfg/web/ --yes; touch crash; shows ' restarted'`, "")
 	prints("status", `(?s)0 of 3 consumers.*need the right read on(.*held back +before \d+){2}.*To undo it: fencekv rollout abort cfg/web/`)
 	p.visit("#/keys?key=cfg/web/")

@@ -109,7 +109,7 @@ const slotRequest = `{"holder":"second","ttlMs":86400000,"slots":2,"key":"addres
 
 // rollOut lets the real command record a rollout. The reports of real consumers would end within seconds.
 func (s *story) rollOut() {
-	apply := exec.Command(s.n.Binary, "apply", "-", "web/prod/", "--format", "yaml", "--rollout", "--min-consumers", "0", "--reason", "more time")
+	apply := exec.Command(s.n.Binary, "apply", "-", "web/prod/", "--format", "yaml", "--stages=", "--bake", "0s", "--min-consumers", "0", "--reason", "more time")
 	apply.Env = append(os.Environ(), "FENCEKV_ADDR="+s.n.Endpoint(), "FENCEKV_AUTH_TOKEN="+s.n.Secret)
 	apply.Stdin = strings.NewReader("timeout: 60\n")
 	if output, err := apply.CombinedOutput(); err != nil {

@@ -33,7 +33,7 @@ bad_edit() {
 bake() {
 	echo "timeout: $1" >shop.yaml
 	rm -f pipeline.log
-	FENCEKV_AUTH_TOKEN=$(cat ci.secret) fencekv apply shop.yaml shop/ --rollout --bake 1h --reason faster --wait 1m >pipeline.log 2>&1 &
+	FENCEKV_AUTH_TOKEN=$(cat ci.secret) fencekv apply shop.yaml shop/ --stages= --unattended=false --bake 1h --reason faster --wait 1m >pipeline.log 2>&1 &
 	pipeline=$!
 	await grep -qs baking pipeline.log
 	await serves "$1"

@@ -88,7 +88,7 @@ final class Cloud extends Cases {
       await(() -> consumers("refreshed/") > 0);
       expect("1", refreshed(app));
       expect(1, consumers("refreshed/"));
-      shell("echo 'limits: {items: 2}' | fencekv apply - refreshed/ --rollout");
+      shell("echo 'limits: {items: 2}' | fencekv apply - refreshed/ --bake 0s");
       expect("2", refreshed(app));
       shell("fencekv put refreshed/limits/items 0");
       await(() -> reports("refreshed/").toString().contains("refused"));
@@ -107,7 +107,7 @@ final class Cloud extends Cases {
       refreshed(one);
       expect(2, consumers("turns/"));
       var rollout = CompletableFuture.supplyAsync(() -> failureOf(() -> shell(
-          "echo 'limits: {items: 2}' | fencekv apply - turns/ --rollout --stages 1 "
+          "echo 'limits: {items: 2}' | fencekv apply - turns/ --bake 0s --stages 1 "
               + "--check ': >turning; until [ -e turned ]; do sleep 0.1; done'")));
       await(() -> Files.exists(Path.of("turning")) || rollout.isDone());
       boolean oneIsCanary = one.getBean(Checkout.class).accepts(2);

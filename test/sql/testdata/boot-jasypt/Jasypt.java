@@ -13,7 +13,7 @@ final class Jasypt extends Cases {
     try (var app = start(Life.WholeShop.class, Life.IMPORT + "fencekv:encrypted/", PASSWORD)) {
       Supplier<Limits> limits = app.getBean(LiveProperties.class).of(Limits.class);
       String five = app.getBean("lazyJasyptStringEncryptor", StringEncryptor.class).encrypt("5");
-      shell("echo 'limits: {items: ENC(" + five + ")}' | fencekv apply - encrypted/ --rollout");
+      shell("echo 'limits: {items: ENC(" + five + ")}' | fencekv apply - encrypted/ --bake 0s");
       expect(5, limits.get().items());
       fails("the old values are back",
           () -> shell("echo 'limits: {items: 0}' | fencekv apply - encrypted/ --rollout"));

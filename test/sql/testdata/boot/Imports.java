@@ -72,7 +72,7 @@ final class Imports extends Cases {
       expect(List.of("high", "low", "argument", List.of("c")),
           List.of(got.name(), got.version(), got.greeting(), got.zones()));
     }
-    apply("high/", "shapes: {maxItems: 2}");
+    apply("high/ --rollout=false", "shapes: {maxItems: 2}");
     fails("one property with two values", () -> start(Plain.class, layers));
   }
 
@@ -97,7 +97,7 @@ final class Imports extends Cases {
     String optional = IMPORT + "optional:fencekv:later/";
     try (var app = start(Plain.class, optional)) {
       Supplier<Shapes> shapes = app.getBean(LiveProperties.class).of(Shapes.class);
-      apply("later/", "shapes: {name: here}");
+      apply("later/ --rollout=false", "shapes: {name: here}");
       await(() -> "here".equals(shapes.get().name()));
     }
     try (var app = start(Plain.class, optional, DOWN, HASTY)) {
@@ -113,7 +113,7 @@ final class Imports extends Cases {
       Limits first = app.getBean(LiveProperties.class).of(Limits.class).get();
       fails("UnsupportedOperation", () -> first.countries().add("fr"));
       expect(false, checkout.accepts(3));
-      apply("live/ --rollout", "{limits: {items: 3}, shapes: {name: second}}");
+      apply("live/ --rollout --bake 0s", "{limits: {items: 3}, shapes: {name: second}}");
       expect(true, checkout.accepts(3));
       expect(2, first.items());
       expect("first", app.getBean(Shapes.class).name());
@@ -125,7 +125,7 @@ final class Imports extends Cases {
         expect(true, checkout.accepts(3));
       }
       await(() -> health(app).startsWith("UP"));
-      apply("live/", "limits: {items: 0}");
+      apply("live/ --rollout=false", "limits: {items: 0}");
       await(() -> health(app).startsWith("DEGRADED {fencekv:live/="));
       expect(true, checkout.accepts(3));
     }
@@ -137,7 +137,7 @@ final class Imports extends Cases {
     try (var canary = start(Live.class, IMPORT + "fencekv:staged/");
         var other = start(Live.class, IMPORT + "fencekv:staged/")) {
       var rollout = CompletableFuture.supplyAsync(() -> failureOf(() -> apply(
-          "staged/ --rollout --stages 1 --check ': >baking; until [ -e go ]; do sleep 0.1; done'",
+          "staged/ --bake 0s --stages 1 --check ': >baking; until [ -e go ]; do sleep 0.1; done'",
           "limits: {items: 2}")));
       await(() -> Files.exists(Path.of("baking")) || rollout.isDone());
       var accepting = Stream.of(canary, other).map(app -> app.getBean(Checkout.class).accepts(2))
@@ -154,7 +154,7 @@ final class Imports extends Cases {
     String cache = "fencekv.cache-dir=new/folder";
     apply("cached/", "limits: {items: 5}");
     start(Live.class, layers, cache).close();
-    apply("cached/", "limits: {items: 0}");
+    apply("cached/ --rollout=false", "limits: {items: 0}");
     fails("items violates Min", () -> start(Live.class, layers, cache));
     expect(0, consumers("cached/"));
     try (var app = start(Live.class, layers, cache, DOWN, HASTY)) {

@@ -153,7 +153,7 @@ final class Life extends Cases {
       has("[limits.countries] in fencekv:hidden/ have no effect", log.text());
       has("hidden-prod.properties", log.text());
       log.reset();
-      shell("echo 'own: {max-size: 8, low: stored}' | fencekv apply - hidden/ --rollout");
+      shell("echo 'own: {max-size: 8, low: stored}' | fencekv apply - hidden/ --bake 0s");
       has("[own.max-size] in fencekv:hidden/ have no effect", log.text());
       expect(1L, log.text().lines().filter(line -> line.contains("have no effect")).count());
     }
