@@ -14,7 +14,10 @@ const failuresToUndo = 3
 func (w *world) drawFlappingValue() {
 	s := w.drawCheckedFleet()
 	c := w.drawCheckedChange(s)
-	c.method = drawFrom(w, "1", "each", "each,50%")
+	c.method = drawFrom(w, "1", "each", defaultStages, defaultStages)
+	if c.method == defaultStages {
+		c.plain, c.repeats = true, true
+	}
 	w.change(makeFlap(c))
 	w.check(func() { w.checkFlappingChange(c) })
 	w.recover()
@@ -29,9 +32,9 @@ func makeFlap(c *fleetChange) *fleetChange {
 // The service is new, which is the worst case, because no instance has reported such failures yet.
 func (w *world) drawFlakyChecks() {
 	web := w.deployPlain(fleetService{name: "web", kind: drawFrom(w, "exec", "FollowConfig"), checked: true}, 3)
-	percent, bake := drawFrom(w, 1, 5), drawFrom(w, time.Minute, 5*time.Minute)
+	percent, bake := drawFrom(w, 1, 5), drawFrom(w, defaultBake, 5*time.Minute)
 	w.locked(func() { web.flakiness = percent })
-	c := w.change(&fleetChange{layer: web.own(), name: "color", method: "each,25%", target: true, repeats: true, bake: bake})
+	c := w.change(&fleetChange{layer: web.own(), name: "color", method: defaultStages, repeats: true, bake: bake, plain: bake == defaultBake})
 	w.check(func() {
 		web.flakiness = 0
 		kind := fmt.Sprintf("%d %% flaky checks and a bake of %s", percent, bake)

@@ -20,6 +20,7 @@ type repository struct {
 	isStrict bool // no exception applies
 
 	bake       time.Duration
+	plain      bool           // CI runs apply FILE PREFIX/
 	unattended bool           // CI has the defaults instead
 	jobs       []*fleetChange // then the last merge, and a copy for each retry that hasn't waited for it
 	records    []storedRecord // then all that the store has had, the oldest first
@@ -293,7 +294,7 @@ func (w *world) deployChecked(instances int) *fleetService {
 // merge puts the value of a change into the files, unless they lack its key, and starts CI's command.
 func (w *world) merge(c *fleetChange) *fleetChange {
 	r := w.repository
-	c.layer, c.method, c.target = r.layer, r.stages, true
+	c.layer, c.method, c.target, c.plain = r.layer, r.stages, true, r.plain
 	w.makeUp(c)
 	w.locked(func() {
 		if _, has := r.files[c.name]; has {

@@ -24,6 +24,7 @@ type fleetChange struct {
 	alsoIn      string        // a layer in which apply also writes the harmless key "shape"; may be empty
 	repeats     bool          // it has --repeat-trial
 	target      bool          // its strategy is in a target file
+	plain       bool          // its command has no flag and no target, so its method must be defaultStages
 	stops       bool          // the bad value makes a liveness probe stop the process in good order
 	retired     bool          // it was good until it was replaced, and only a restore brings it back
 	sickens     bool          // the bad value ends no process, and only a health check notices it
@@ -128,6 +129,8 @@ func (c *fleetChange) commandLine() string {
 	bake = cmp.Or(c.bake, bake)
 	const attended = " --unattended=false" // the story ends the rollout of a killed job
 	switch {
+	case c.plain:
+		return line
 	case c.merged != nil && c.w.repository.unattended:
 		return "apply " + c.writeTarget(c.w.repository.bake, timeout)
 	case c.merged != nil:

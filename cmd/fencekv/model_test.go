@@ -37,6 +37,9 @@ func TestModelOfFleet(t *testing.T) {
 		if seed%4 == 2 && seed > 12 { // these are long, so the default run has only one
 			t.Run(fmt.Sprint("unattended-", seed), func(t *testing.T) { inWorld(t, seed, unattendedNodes(seed), (*world).drawUnattended) })
 		}
+		if seed%4 == 0 && seed > 12 {
+			t.Run(fmt.Sprint("defaults-", seed), func(t *testing.T) { inWorld(t, seed, 1, (*world).drawDefaults) })
+		}
 		if seed%16 == 6 {
 			t.Run(fmt.Sprint("flapping-", seed), func(t *testing.T) { inWorld(t, seed, 1, (*world).drawFlappingValue) })
 		}

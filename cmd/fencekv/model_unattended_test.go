@@ -79,7 +79,29 @@ func (w *world) recordRecords() {
 // drawUnattended is like drawMerges, but each job may be killed or paused, and leaders too.
 func (w *world) drawUnattended() {
 	w.drawRepository()
+	w.drawUnattendedMerges()
+	if w.oneIn(3) {
+		w.drawHealingMerge()
+	}
+}
+
+// What apply does without flags.
+const (
+	defaultStages = "each,25%"
+	defaultBake   = time.Minute
+)
+
+// drawDefaults is drawUnattended for a job that runs apply FILE PREFIX/, and passes nothing else.
+func (w *world) drawDefaults() {
+	w.drawRepository()
+	w.locked(func() { w.repository.plain, w.repository.stages, w.repository.bake = true, defaultStages, defaultBake })
+	w.drawUnattendedMerges()
+	w.drawHealingMerge()
+}
+
+func (w *world) drawUnattendedMerges() {
 	w.leaveUnattended()
+	bake := w.repository.bake
 	for range drawFrom(w, 1, 1, 2) {
 		var c *fleetChange
 		if w.oneIn(4) {
@@ -98,16 +120,15 @@ func (w *world) drawUnattended() {
 			}
 		}
 		w.settle()
-		w.locked(func() { w.repository.bake = healthBake })
-	}
-	if w.oneIn(3) {
-		w.drawHealingMerge()
+		w.locked(func() { w.repository.bake = bake })
 	}
 }
 
 // drawMergeAsOutageEnds makes a change look like a cure. Some instances may need longer to recover than others.
 func (w *world) drawMergeAsOutageEnds() *fleetChange {
-	w.locked(func() { w.repository.bake = healthyWithin + noticedWithin }) // or it would be over before the stages can end early
+	if !w.repository.plain { // a shorter bake is often over before the stages can end early
+		w.locked(func() { w.repository.bake = healthyWithin + noticedWithin })
+	}
 	w.begins(&w.outage, "the database fails")
 	w.drawPause(checkInterval)
 	c := w.drawMerge()

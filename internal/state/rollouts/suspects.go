@@ -78,13 +78,15 @@ func (f *Fleet) followsLateCrash(x *failure) bool {
 //
 //  1. The newest keys with which an instance of the service was healthy. This one may have skipped changes while
 //     it waited for its turn.
-//  2. The keys to which this process has gone back. A value can be bad for only one machine.
+//  2. The keys to which this process has gone back. A value can be bad for only one machine. But if it gets sick
+//     with an undo, and the others work with those values, its machine has broken.
 //  3. The keys before an unfinished rollout.
 func (f *Fleet) examineByReports(x *failure) *finding {
 	s := x.instance.service
 	healthy := f.vouchedFor(x)
 	candidates := []version{healthy}
-	if x.crashes == 0 {
+	lastWasUndone := x.isSickness() && f.past.wasUndone(s.layers, x.first.lastHealthy(), x.began.revision+1)
+	if x.crashes == 0 && !lastWasUndone {
 		candidates = append(candidates, x.first.lastHealthy())
 	}
 	candidates = append(candidates, f.beforeRollouts(s.layers))
