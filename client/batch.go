@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -101,14 +100,10 @@ func (op *Call) replaceOutdatedBatchBase(a *Answer, results []Result) (replaced 
 }
 
 func newBatch(ops []Op, opts *writeOptions) (Call, error) {
-	switch {
-	case opts.condition != (Condition{}) || opts.contentType != "" || opts.sequence != 0:
-		return Call{}, errors.New("client: a Batch does not accept If, ContentType or Sequence; set conditions and content types in its operations")
-	case len(opts.unchanged) > 0:
-		return Call{}, errUnchanged
-	case len(opts.tokens) > 1:
-		return Call{}, errors.New("client: only a Txn accepts several tokens")
-	case len(ops) > MaxBatch:
+	if err := opts.allow("Batch", optFence|optReason|optPartOf); err != nil {
+		return Call{}, err
+	}
+	if len(ops) > MaxBatch {
 		return Call{}, fmt.Errorf("client: a Batch has at most %d operations", MaxBatch)
 	}
 	var body bytes.Buffer
@@ -126,7 +121,8 @@ func newBatch(ops []Op, opts *writeOptions) (Call, error) {
 		Method: http.MethodPost, Path: wire.RouteBatch, Header: http.Header{"Content-Type": {wire.TypeLines}},
 		Body: body.Bytes(), Wait: batchWait,
 	}
-	return op, opts.setRequestFields(&op)
+	opts.setRequestFields(&op)
+	return op, nil
 }
 
 // readResults reads the answers to count operations. It asks for another try unless all are decided.

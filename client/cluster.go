@@ -119,7 +119,7 @@ func (c *Client) CheckRestore(ctx context.Context, from RestoreSource, options .
 
 func restore[T any](ctx context.Context, c *Client, q url.Values, from RestoreSource, options []WriteOption) (*T, error) {
 	opts := collectOptions(options)
-	if err := opts.checkOnlyRequest("Restore"); err != nil {
+	if err := opts.allow("Restore", 0); err != nil {
 		return nil, err
 	}
 	if from.MinEpoch > 0 {
@@ -138,5 +138,6 @@ func restore[T any](ctx context.Context, c *Client, q url.Values, from RestoreSo
 	return send[T](ctx, c, Call{
 		Method: http.MethodPost, Path: wire.RouteRestore, Query: q, Header: header,
 		GetBody: from.Open, Wait: transferWait, WithRequestID: true, RequestID: opts.requestID, RequestBase: opts.requestBase,
+		resent: opts.resent,
 	})
 }

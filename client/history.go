@@ -97,8 +97,6 @@ func IfUnchanged(prefix string, since uint64) WriteOption {
 	return func(o *writeOptions) { o.unchanged = append(o.unchanged, wire.Unchanged{Prefix: prefix, Since: since}) }
 }
 
-var errUnchanged = errors.New("client: IfUnchanged is only for Txn and Rollback")
-
 // IfConfigUnchanged is IfUnchanged without the keys that expire, see [TreeKey.Leased]. It needs cluster level 3.
 func IfConfigUnchanged(prefix string, since uint64) WriteOption {
 	return func(o *writeOptions) {
@@ -116,12 +114,15 @@ func AsRollback() WriteOption { return func(o *writeOptions) { o.rollback = true
 
 // Only makes a Rollback undo just the changes of some revisions, and keep all others. Pass 0 as its revision.
 // It returns a [RevisionMismatchError] if a later change has written one of their keys.
-// A later Only replaces an earlier one, so pass all revisions at once.
+// A Rollback accepts one Only, so pass all revisions at once.
 func Only(revisions ...uint64) WriteOption {
-	return func(o *writeOptions) { o.only = append([]uint64{}, revisions...) }
+	return func(o *writeOptions) {
+		if o.only != nil {
+			o.conflict = "Only twice. Pass all revisions at once"
+		}
+		o.only = append([]uint64{}, revisions...)
+	}
 }
-
-var errOnly = errors.New("client: Only is for a Rollback to revision 0, and needs a revision")
 
 // Rollback returns the keys under prefix to their values at the revision to. It deletes the keys that were
 // added since. If to is 0, it undoes the last change. The result has one version for each key that changed.
@@ -129,7 +130,7 @@ var errOnly = errors.New("client: Only is for a Rollback to revision 0, and need
 // It is one transaction if that fits. Otherwise the store writes parts, and the result may lack the versions of
 // an earlier try. If it stops in between, it returns an [UnknownError], and the same call does the rest.
 //
-// It accepts the options of Txn and has its refusals. It returns a [RevisionMismatchError] if somebody
+// It accepts the options of Txn except PartOf, and has its refusals. It returns a [RevisionMismatchError] if somebody
 // writes to the tree meanwhile, and a [CompactedError] unless the store still has all old values.
 func (c *Client) Rollback(ctx context.Context, prefix string, to uint64, options ...WriteOption) (*Committed, error) {
 	op, err := newRollback(prefix, to, collectOptions(options))
@@ -154,11 +155,11 @@ func (c *Client) CheckRollback(ctx context.Context, prefix string, to uint64, op
 }
 
 func newRollback(prefix string, to uint64, opts *writeOptions) (Call, error) {
-	if opts.condition != (Condition{}) || opts.contentType != "" || opts.sequence != 0 {
-		return Call{}, errors.New("client: a Rollback does not accept If, ContentType or Sequence")
+	if err := opts.allow("Rollback", optFence|optSeveralFences|optUnchanged|optReason|optAsRollback|optOnly); err != nil {
+		return Call{}, err
 	}
 	if opts.only != nil && (len(opts.only) == 0 || to != 0) {
-		return Call{}, errOnly
+		return Call{}, errors.New("client: Only is for a Rollback to revision 0, and needs a revision")
 	}
 	body := wire.Rollback{Tokens: opts.tokens, Only: opts.only}
 	if to != 0 {
@@ -175,7 +176,8 @@ func newRollback(prefix string, to uint64, opts *writeOptions) (Call, error) {
 		return Call{}, err
 	}
 	op.scope = prefix
-	return op, opts.setRequestFields(&op)
+	opts.setRequestFields(&op)
+	return op, nil
 }
 
 // Erase drops all earlier values of key for good, also if the key is deleted. The current value stays, so

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"path"
 	"strconv"
 	"strings"
@@ -33,11 +32,8 @@ func (l *Lease) Slot() int {
 // callers wins. At cluster level 3 alone, that takes a value that differs from the stored one.
 func (c *Client) PutWithTTL(ctx context.Context, key string, value []byte, ttl time.Duration, options ...WriteOption) (*Granted, error) {
 	opts := collectOptions(options)
-	if len(opts.tokens) > 0 || opts.sequence != 0 {
-		return nil, errors.New("client: PutWithTTL takes a new lease, and so neither Fence nor Sequence")
-	}
-	if len(opts.unchanged) > 0 {
-		return nil, errUnchanged
+	if err := opts.allow("PutWithTTL", optIf|optContentType|optReason); err != nil {
+		return nil, err
 	}
 	put := PutOp(key, value, opts.condition).wire()
 	op, err := newPost(wire.RouteAcquire+wire.KeyPath(key), wire.Acquire{
@@ -49,9 +45,7 @@ func (c *Client) PutWithTTL(ctx context.Context, key string, value []byte, ttl t
 		return nil, err
 	}
 	op.scope = key
-	if err := opts.setRequestFields(&op); err != nil {
-		return nil, err
-	}
+	opts.setRequestFields(&op)
 	return send[Granted](ctx, c, op)
 }
 

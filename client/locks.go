@@ -15,14 +15,14 @@ import (
 // RequestID and RequestBase.
 func (c *Client) Acquire(ctx context.Context, resource string, request wire.Acquire, options ...WriteOption) (*Granted, error) {
 	opts := collectOptions(options)
-	if err := opts.checkOnlyRequest("Acquire"); err != nil {
+	if err := opts.allow("Acquire", 0); err != nil {
 		return nil, err
 	}
 	op, err := newPost(wire.RouteAcquire+wire.KeyPath(resource), request) // the compact form lacks some fields
 	if err != nil {
 		return nil, err
 	}
-	op.RequestID, op.RequestBase = opts.requestID, opts.requestBase
+	opts.setRequestFields(&op)
 	granted, _, err := c.sendAcquire(ctx, op, resource, request)
 	return granted, err
 }

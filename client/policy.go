@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"net/http"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -30,16 +29,14 @@ func (c *Client) Policies(ctx context.Context, prefix string, options ...ReadOpt
 // RequestID and RequestBase.
 func (c *Client) SetPolicy(ctx context.Context, prefix string, change PolicyChange, options ...WriteOption) (*Changed, error) {
 	opts := collectOptions(options)
-	if len(opts.tokens)+len(opts.unchanged) > 0 || opts.condition != (Condition{}) || opts.contentType != "" || opts.sequence != 0 {
-		return nil, errors.New("client: SetPolicy accepts only Reason, RequestID and RequestBase")
+	if err := opts.allow("SetPolicy", optReason); err != nil {
+		return nil, err
 	}
 	op, err := newPost(wire.RoutePolicies+"/"+wire.KeyPath(prefix), change)
 	if err != nil {
 		return nil, err
 	}
 	op.Method, op.scope = http.MethodPut, prefix
-	if err := opts.setRequestFields(&op); err != nil {
-		return nil, err
-	}
+	opts.setRequestFields(&op)
 	return send[Changed](ctx, c, op)
 }

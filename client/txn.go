@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"net/url"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -132,11 +131,8 @@ func (c *Client) dryRun(ctx context.Context, query url.Values, resource string, 
 }
 
 func newTxn(resource string, ops []Op, opts *writeOptions) (Call, error) {
-	if opts.condition != (Condition{}) || opts.contentType != "" || opts.sequence != 0 {
-		return Call{}, errors.New("client: a Txn does not accept If, ContentType or Sequence; set conditions and content types in its operations")
-	}
-	if opts.only != nil {
-		return Call{}, errOnly
+	if err := opts.allow("Txn", optFence|optSeveralFences|optUnchanged|optReason|optPartOf|optAsRollback); err != nil {
+		return Call{}, err
 	}
 	body := wire.Txn{Resource: resource, Ops: []wire.TxnOp{}, Tokens: opts.tokens, Unchanged: opts.unchanged, Rollback: opts.rollback, Trial: opts.trial}
 	for _, o := range ops {
@@ -147,5 +143,6 @@ func newTxn(resource string, ops []Op, opts *writeOptions) (Call, error) {
 		return Call{}, err
 	}
 	op.scope = resource
-	return op, opts.setRequestFields(&op)
+	opts.setRequestFields(&op)
+	return op, nil
 }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"net/url"
 	"strings"
@@ -32,7 +31,7 @@ func Exists() Condition { return Condition{kind: link.IfExists} }
 // Absent requires that the key does not exist.
 func Absent() Condition { return Condition{kind: link.IfAbsent} }
 
-// WriteOption is an option of Put, Delete, Txn, Touch and ReportPoint.
+// WriteOption is an option of a call that changes the store. A call refuses those that it has no use for.
 type WriteOption func(*writeOptions)
 
 // writeOptions collects the options of one call.
@@ -51,6 +50,7 @@ type writeOptions struct {
 	requestBase *uint64
 	resent      bool
 	store       string // that requestBase comes from, if it is known
+	conflict    string // names options of which one would be lost
 }
 
 // Fence sends a fencing token with a write, so that the store can refuse it if somebody else got
@@ -61,8 +61,17 @@ func Fence(token uint64) WriteOption {
 }
 
 // If makes a Put or Delete depend on the current state of the key. In a Txn, pass the condition to
-// PutOp, DeleteOp or CheckOp instead. A call has one condition, so a later If replaces an earlier one.
-func If(c Condition) WriteOption { return func(o *writeOptions) { o.condition = c } }
+// PutOp, DeleteOp or CheckOp instead. A call has one condition, and refuses two different ones. The zero
+// Condition takes an earlier one back.
+func If(c Condition) WriteOption {
+	return func(o *writeOptions) {
+		areBothSet := c != Condition{} && o.condition != Condition{}
+		if areBothSet && c != o.condition {
+			o.conflict = "two different conditions, but can check only one"
+		}
+		o.condition = c
+	}
+}
 
 // ContentType stores a content type with the value of a Put, for example "application/json".
 // Readers get it back. It can have 1 to 256 bytes of ASCII.
@@ -133,22 +142,17 @@ func (c *Client) ReportPoint(ctx context.Context, resource, point string, option
 // write makes a call with the options that apply to one key.
 func write[T any](ctx context.Context, c *Client, op Call, options []WriteOption) (*T, error) {
 	opts := collectOptions(options)
+	accepted := optFence | optSequence | optIf | optReason // a node refuses those that its route lacks
 	fields := op.compact
 	if fields == nil {
 		fields = new(link.Call)
+	} else if fields.Op == link.Put {
+		accepted |= optContentType
 	}
-	switch {
-	case len(opts.tokens) > 1:
-		return nil, errors.New("client: only a Txn accepts several tokens")
-	case len(opts.unchanged) > 0:
-		return nil, errUnchanged
-	case opts.only != nil:
-		return nil, errOnly
-	case opts.partOf != "" || opts.rollback:
-		return nil, errors.New("client: PartOf and AsRollback are for a Txn")
-	case opts.contentType != "" && op.Method != http.MethodPut:
-		return nil, errors.New("client: ContentType is only for Put")
-	case len(opts.tokens) == 1:
+	if err := opts.allow("this call", accepted); err != nil {
+		return nil, err
+	}
+	if len(opts.tokens) == 1 {
 		fields.HasToken, fields.Token = true, opts.tokens[0]
 	}
 	fields.Sequence, fields.If, fields.Revision = opts.sequence, opts.condition.kind, opts.condition.revision
@@ -157,9 +161,7 @@ func write[T any](ctx context.Context, c *Client, op Call, options []WriteOption
 	if op.compact == nil {
 		op.Header = fields.Header()
 	}
-	if err := opts.setRequestFields(&op); err != nil {
-		return nil, err
-	}
+	opts.setRequestFields(&op)
 	done, a, err := doJSON[T](ctx, c, op)
 	a.recycle()
 	return done, err
@@ -173,24 +175,8 @@ func collectOptions(options []WriteOption) *writeOptions {
 	return opts
 }
 
-// checkOnlyRequest returns an error if a method that accepts only RequestID and RequestBase got more.
-func (o *writeOptions) checkOnlyRequest(method string) error {
-	switch {
-	case len(o.tokens)+len(o.unchanged) > 0 || o.only != nil || o.condition != (Condition{}) || o.contentType+o.reason+o.partOf != "" || o.rollback || o.sequence != 0:
-		return errors.New("client: " + method + " accepts only RequestID and RequestBase")
-	case o.requestBase != nil && o.requestID == "":
-		return errBaseWithoutID
-	}
-	return nil
-}
-
-var errBaseWithoutID = errors.New("client: RequestBase needs a RequestID")
-
 // setRequestFields sets what a write of one key and a transaction have in common.
-func (o *writeOptions) setRequestFields(op *Call) error {
-	if o.requestBase != nil && o.requestID == "" {
-		return errBaseWithoutID
-	}
+func (o *writeOptions) setRequestFields(op *Call) {
 	if o.reason != "" && op.compact == nil {
 		op.Header.Set(wire.HeaderReason, o.reason)
 	}
@@ -202,7 +188,6 @@ func (o *writeOptions) setRequestFields(op *Call) error {
 		op.scope = ""
 	}
 	op.RequestID, op.RequestBase, op.store, op.resent = o.requestID, o.requestBase, o.store, o.resent
-	return nil
 }
 
 func kvPath(key string) string { return wire.RouteKV + "/" + wire.KeyPath(key) }

@@ -74,11 +74,36 @@ func TestNoCallDropsAGuard(t *testing.T) {
 func TestHarmlessOptionsAreAccepted(t *testing.T) {
 	c, ctx := clientOf(t, clienttest.New(t)), t.Context()
 	ops := []client.Op{client.PutOp("a", nil, client.Condition{})}
-	if results, err := c.Batch(ctx, ops, client.Fence(0), client.If(client.Condition{}), client.AsRollback()); err != nil || results[0].Err != nil {
+	if results, err := c.Batch(ctx, ops, client.Fence(0), client.If(client.Condition{}), client.PartOf("")); err != nil || results[0].Err != nil {
 		t.Errorf("Batch: %+v, %v", results, err)
 	}
-	if _, err := c.PutWithTTL(ctx, "b", nil, time.Minute, client.If(client.Condition{}), client.AsRollback()); err != nil {
+	if _, err := c.PutWithTTL(ctx, "b", nil, time.Minute, client.If(client.Exists()), client.If(client.Condition{})); err != nil {
 		t.Errorf("PutWithTTL: %v", err)
+	}
+}
+
+// If this fails, a call succeeds although it has dropped one of its options.
+func TestNoCallDropsAnOption(t *testing.T) {
+	c, ctx := clientOf(t, clienttest.New(t)), t.Context()
+	ops, quota := []client.Op{client.PutOp("a/k", nil, client.Condition{})}, client.PolicyChange{MaxKeys: new(int64(9))}
+	first, err := c.Put(ctx, "a/k", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, err := range map[string]error{
+		"SetPolicy does not accept Only":         errorOf(c.SetPolicy(ctx, "a/", quota, client.Only(1))),
+		"SetPolicy does not accept AsRollback":   errorOf(c.SetPolicy(ctx, "a/", quota, client.AsRollback())),
+		"Batch does not accept Only":             errorOf(c.Batch(ctx, ops, client.Only(1))),
+		"Batch does not accept AsRollback":       errorOf(c.Batch(ctx, ops, client.AsRollback())),
+		"PutWithTTL does not accept Only":        errorOf(c.PutWithTTL(ctx, "b", nil, time.Minute, client.Only(1))),
+		"PutWithTTL does not accept AsRollback":  errorOf(c.PutWithTTL(ctx, "b", nil, time.Minute, client.AsRollback())),
+		"this call does not accept ContentType":  errorOf(c.ReportPoint(ctx, "b", "db", client.Fence(1), client.ContentType("a/b"))),
+		"this call got two different conditions": errorOf(c.Put(ctx, "a/k", nil, client.If(client.AtRevision(1)), client.If(client.Exists()))),
+		"Rollback got Only twice":                errorOf(c.Rollback(ctx, "a/", 0, client.Only(1), client.Only(first.Revision))),
+	} {
+		if err == nil || !strings.HasPrefix(err.Error(), "client: "+name) {
+			t.Errorf("got %v, want %q", err, name)
+		}
 	}
 }
 
