@@ -132,6 +132,8 @@ func (c *renderConfig) complete(ctx context.Context, a *cli.App, args []string) 
 	return c.readTemplates(ctx, a)
 }
 
+var errCheckIsURL = errors.New("render needs a command that tests the file $1. A URL goes with --health")
+
 // usesArgument matches a script that may use $1. A file that it sources gets the argument, too.
 var usesArgument = regexp.MustCompile(`\$\{?[1@*]|(^|[\s;&|(])(\.|source|for)\s`)
 
@@ -146,7 +148,7 @@ func (c *renderConfig) warnOfFlaws(a *cli.App) {
 		return
 	}
 	check := follow.Check(c.check)
-	flaw := errors.New("render needs a command that tests the file $1. A URL goes with --health")
+	flaw := errCheckIsURL
 	if !check.IsURL() {
 		flaw = a.Host.CheckScript(c.check)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/masking"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
@@ -106,6 +107,10 @@ func (r *renderer) check(ctx context.Context, out string, before, content []byte
 	if r.cfg.check == "" {
 		return nil
 	}
+	script := follow.Check(r.cfg.check)
+	if script.IsURL() { // sh would split it at an &, and succeed
+		return fmt.Errorf("%s was not changed: --check: %w", out, errCheckIsURL)
+	}
 	// The temporary file is in the same directory, because the content may have relative paths. It
 	// has the same extension, because some programs need that.
 	file, err := os.CreateTemp(filepath.Dir(safefile.Beside(out)), ".*."+filepath.Base(out))
@@ -120,7 +125,7 @@ func (r *renderer) check(ctx context.Context, out string, before, content []byte
 	mask := r.secrets.Mask(ctx)
 	mask.AddOldFile(before, content)
 	var stderr masking.Output
-	check := proc.Shell(r.cfg.check, file.Name())
+	check := proc.Shell(script.Script(), file.Name())
 	shown := mask
 	if r.reporter != nil {
 		check.Stderr, shown = &stderr, mask.ForLog()

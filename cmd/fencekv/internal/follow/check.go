@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -17,11 +19,17 @@ import (
 // Check asks whether a program works. It is a URL that must respond with 2xx, or else a script for sh.
 type Check string
 
-// IsURL reports whether the check begins with http:// or https://.
+// bareAddress matches a URL without its scheme, such as localhost:8080/healthz?a=1&b=2 or $HOST:$PORT. As a script,
+// it would never ask the program.
+var bareAddress = regexp.MustCompile(`^([\w.${}-]*|\[[\w:]+\]):(\d+|\$[\w{}]+)([/?&]\S*)?$`)
+
+// IsURL reports whether the check begins with http:// or https://, or with a host and a port.
 func (c Check) IsURL() bool {
 	lower := strings.ToLower(c.trimmed())
-	return strings.HasPrefix(lower, "http://") || strings.HasPrefix(lower, "https://")
+	return strings.HasPrefix(lower, "http://") || strings.HasPrefix(lower, "https://") || c.isBareAddress()
 }
+
+func (c Check) isBareAddress() bool { return bareAddress.MatchString(c.trimmed()) }
 
 func (c Check) trimmed() string { return strings.TrimSpace(string(c)) }
 
@@ -29,26 +37,39 @@ func (c Check) trimmed() string { return strings.TrimSpace(string(c)) }
 func (c Check) Run(ctx context.Context, host proc.Host, env []string) (*masking.Output, error) {
 	output := &masking.Output{}
 	if c.IsURL() {
-		return output, probeURL(ctx, c.trimmed())
+		return output, probeURL(ctx, c.url(env))
 	}
-	script := proc.Shell(string(c))
+	script := proc.Shell(c.Script())
 	script.Env, script.Stdout, script.Stderr, script.Background = env, output, output, true
 	return output, host.Run(ctx, script)
 }
 
-// bareAddress matches a URL without its scheme, such as localhost:8080/healthz.
-var bareAddress = regexp.MustCompile(`^([\w.-]*|\[[\w:]+\]):\d+(/[\w./?=%-]*)?$`)
+// url completes an address without a scheme. That gets the variables of env, like a script.
+func (c Check) url(env []string) string {
+	if !c.isBareAddress() {
+		return c.trimmed()
+	}
+	address := os.Expand(c.trimmed(), func(name string) string {
+		for _, variable := range slices.Backward(env) {
+			if value, ok := strings.CutPrefix(variable, name+"="); ok {
+				return value
+			}
+		}
+		return ""
+	})
+	if strings.HasPrefix(address, ":") {
+		address = "localhost" + address
+	}
+	return "http://" + address
+}
 
 // FindFlaw returns why the check can never run, or nil. A program that is missing is no flaw, because the service may
 // install it when it starts. The error doesn't quote a URL, which may have a token.
 func (c Check) FindFlaw(host proc.Host) error {
-	switch {
-	case c.IsURL():
+	if c.IsURL() {
 		return c.findFlawOfURL()
-	case bareAddress.MatchString(c.trimmed()):
-		return errors.New("it is an address without http://")
 	}
-	return host.CheckScript(string(c))
+	return host.CheckScript(c.Script())
 }
 
 func (c Check) findFlawOfURL() error {
@@ -63,58 +84,28 @@ func (c Check) findFlawOfURL() error {
 }
 
 func (c Check) parseURL() (*url.URL, bool) {
-	u, err := url.Parse(c.trimmed())
+	if c.isBareAddress() { // its variables are not known yet
+		c = Check(os.Expand(c.trimmed(), func(string) string { return "1" }))
+	}
+	u, err := url.Parse(c.url(nil))
 	return u, err == nil && u.Hostname() != ""
 }
 
 // cannotFail matches the scripts whose last command always succeeds.
 var cannotFail = regexp.MustCompile(`^[^;\n#]*([^&\\]&|\|\|\s*(true|:))$`)
 
-var (
-	// splitAddress matches a URL without its scheme that has an &, such as localhost:8080/healthz?a=1&b=2. sh runs
-	// the part before that in the background, so only the rest decides.
-	splitAddress = regexp.MustCompile(`^([\w.${}-]*|\[[\w:]+\]):(\d|\$)\S*&\S*$`)
-	// harmlessEnd matches a rest that succeeds, because it is empty or sets a variable.
-	harmlessEnd = regexp.MustCompile(`[^&]&([A-Za-z_]\w*=[^&]*)?$`)
-)
-
 // WarnIfItCannotFail prints a warning if a script for flag passes whatever its command finds.
 func (c Check) WarnIfItCannotFail(a *cli.App, flag string) {
-	if c.IsURL() {
-		return
-	}
-	const why = "it is an address without http://, which sh runs as commands and splits at &. Begin it with http://"
-	switch script := c.trimmed(); {
-	case splitAddress.MatchString(script) && harmlessEnd.MatchString(script):
-		cli.Notef(a, "fencekv: warning: %s always passes, because %s\n", flag, why)
-	case splitAddress.MatchString(script):
-		cli.Notef(a, "fencekv: warning: %s always passes or always fails, because %s\n", flag, why)
-	case cannotFail.MatchString(script):
+	if !c.IsURL() && cannotFail.MatchString(c.trimmed()) {
 		cli.Notef(a, "fencekv: warning: %s passes even if its command fails, because it ends with & or || true\n", flag)
 	}
 }
 
-// WarnOfScriptFlaws prints a warning if the check can't work as the value of a flag that takes only scripts.
-func (c Check) WarnOfScriptFlaws(a *cli.App, flag string) {
-	flaw := errors.New("it is a URL. Give a command, such as curl -sf URL")
-	if !c.IsURL() {
-		flaw = c.FindFlaw(a.Host)
-	}
-	if flaw != nil {
+// WarnOfFlaws prints a warning if the check can't work as the value of flag.
+func (c Check) WarnOfFlaws(a *cli.App, flag string) {
+	if flaw := c.FindFlaw(a.Host); flaw != nil {
 		cli.Notef(a, "fencekv: warning: %s can't work: %v\n", flag, flaw)
 		return
 	}
 	c.WarnIfItCannotFail(a, flag)
-}
-
-var (
-	// loneCurl matches a call of curl whose options are all in sight, and whose exit code is that of the script.
-	loneCurl = regexp.MustCompile("^curl [^|;&`\n]*$")
-	// failOption matches the options with which curl may fail for a status, and a variable that may have them.
-	failOption = regexp.MustCompile(`\s(-[[:alnum:]]*[fK]|--fail|--config|\$)`)
-)
-
-// ignoresStatus reports whether the check passes on a 503.
-func (c Check) ignoresStatus() bool {
-	return loneCurl.MatchString(c.trimmed()) && !failOption.MatchString(c.trimmed())
 }

@@ -13,20 +13,14 @@ import (
 
 // If this fails, a check that protects nothing gets no warning, or a good one gets a wrong warning.
 func TestChecksThatCannotFail(t *testing.T) {
-	for script, want := range map[Check]bool{
-		"curl -s localhost:8080":              true,
-		"curl http://localhost:$PORT/healthz": true,
-		"probe || true":                       true,
-		"probe &":                             true,
-		"curl -sf localhost:8080":             false,
-		"curl localhost --fail-with-body":     false,
-		"curl $OPTIONS localhost":             false,
-		"curl -s localhost | grep ok":         false,
-		"probe || exit 1; clean || true":      false,
-		"probe 2>&1":                          false,
-		`grep \&`:                             false,
+	for script, want := range map[string]bool{
+		"probe || true":                  true,
+		"probe &":                        true,
+		"probe || exit 1; clean || true": false,
+		"probe 2>&1":                     false,
+		`grep \&`:                        false,
 	} {
-		if got := script.ignoresStatus() || cannotFail.MatchString(string(script)); got != want {
+		if got := cannotFail.MatchString(script); got != want {
 			t.Errorf("%s: got %t, want %t", script, got, want)
 		}
 	}

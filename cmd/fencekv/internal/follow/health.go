@@ -101,9 +101,6 @@ func (h *healthFlags) warnOfFlaws(a *cli.App) {
 		return
 	}
 	h.target.WarnIfItCannotFail(a, "--health")
-	if h.target.ignoresStatus() {
-		cli.Notef(a, "fencekv: warning: --health passes with any HTTP status, because curl lacks --fail\n")
-	}
 }
 
 func (h *healthFlags) probe(ctx context.Context, a *cli.App, env []string, secrets *masking.Values) error {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 )
@@ -49,8 +50,13 @@ func (l *listing) keep(ctx context.Context) {
 func (l *listing) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, l.cfg.checkTimeout, fmt.Errorf("it did not exit within %s", l.cfg.checkTimeout))
 	defer cancel()
+	check := follow.Check(l.cfg.check)
+	if check.IsURL() {
+		_, err := check.Run(ctx, l.app.Host, l.app.Environ)
+		return err
+	}
 	var output proc.Tail
-	c := proc.Shell(l.cfg.check)
+	c := proc.Shell(check.Script())
 	c.Env, c.Stdout, c.Stderr, c.Background = l.app.Environ, &output, &output, true
 	err := proc.Run(ctx, c)
 	if said := strings.TrimSpace(string(output)); err != nil && said != "" {

@@ -74,7 +74,7 @@ Without a command, the key stays until fencekv gets SIGTERM or SIGINT.`,
 	f := cmd.Flags()
 	f.StringVar(&cfg.value, "value", "", "`text` of the key, such as the server's address")
 	f.DurationVar(&cfg.ttl, "ttl", client.DefaultRegisterTTL, "`time` that the key stays if this machine dies")
-	f.StringVar(&cfg.check, "check", "", "list the server only while this shell `command` succeeds")
+	f.StringVar(&cfg.check, "check", "", "list the server only while this `URL` or command succeeds")
 	f.DurationVar(&cfg.checkInterval, "check-interval", time.Second, "`time` between two checks")
 	f.DurationVar(&cfg.checkTimeout, "check-timeout", 5*time.Second, "`time` after which a check has failed")
 	f.DurationVar(&cfg.drain, "drain", 2*time.Second, "`time` for consumers to notice that the key is gone, before the command gets a signal to stop")
@@ -115,7 +115,7 @@ func (c config) validate(cmd *cobra.Command) error {
 	case c.drain < 0:
 		return fmt.Errorf("--drain %s must not be negative", c.drain)
 	case cmd.Flags().Changed("check") && strings.TrimSpace(c.check) == "":
-		return errors.New("--check is empty\nGive a shell command, or leave the flag out.")
+		return errors.New("--check is empty\nGive a URL or a shell command, or leave the flag out.")
 	case cmd.Flags().Changed("fence-token"):
 		return errors.New("register takes no lock, so it needs no --fence-token\nLeave it out.")
 	}
@@ -146,7 +146,7 @@ func register(ctx context.Context, a *cli.App, cfg config) error {
 	}
 	defer c.Close()
 	if cfg.check != "" {
-		follow.Check(cfg.check).WarnOfScriptFlaws(a, "--check")
+		follow.Check(cfg.check).WarnOfFlaws(a, "--check")
 	}
 	proc.ReapOrphans()
 	l := &listing{app: a, client: c.Client, cfg: cfg, key: key}

@@ -11,7 +11,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/masking"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
@@ -283,10 +283,7 @@ func (p *pipeline) readStatus(ctx context.Context, state *steering.State) (*wire
 func (p *pipeline) runCheck(ctx context.Context) error {
 	limited, cancel := context.WithTimeoutCause(ctx, checkTimeout, fmt.Errorf("it was stopped after %s", checkTimeout))
 	defer cancel()
-	var output masking.Output
-	c := proc.Shell(p.check)
-	c.Env, c.Stdout, c.Stderr, c.Background = cli.WithoutCredential(p.app.Environ), &output, &output, true
-	err := proc.Run(limited, c)
+	output, err := follow.Check(p.check).Run(limited, proc.Local, cli.WithoutCredential(p.app.Environ))
 	switch {
 	case ctx.Err() != nil:
 		return whyEnded(ctx)

@@ -127,7 +127,7 @@ func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 	if !isSilent && !p.isRehearsal() {
 		p.narrator.warnOfUnseen(&s)
 		if p.check != "" {
-			follow.Check(p.check).WarnOfScriptFlaws(p.app, "--check")
+			follow.Check(p.check).WarnOfFlaws(p.app, "--check")
 		}
 	}
 	if err := p.checkOptional(ctx, &s); err != nil {
