@@ -28,18 +28,14 @@ func TestGuideChecksPython(t *testing.T) {
 	guide, err := os.ReadFile("../../docs/develop/python.md")
 	check(t, err)
 
-	// fromGuide returns a library's check and its hook for forks.
-	fromGuide := func(library string) []string {
-		row := regexp.MustCompile("(?m)^\\| " + library + " \\| `(.+)` \\| .*`(.+)` \\|$").FindStringSubmatch(string(guide))
+	fromGuide := func(library string) string {
+		row := regexp.MustCompile("(?m)^\\| " + library + " \\| `(.+)` \\|$").FindStringSubmatch(string(guide))
 		if row == nil {
 			t.Fatalf("the guide has no check for %s", library)
 		}
-		env := []string{"LIBRARY=" + library, "CHECK=" + row[1], "HOOK=" + row[2]}
-		if library == "Django" {
-			env = append(env, "HOOK_CODE="+guideExample(t, "fork hook"))
-		}
-		return env
+		return row[1]
 	}
+	with := func(library string) []string { return []string{"LIBRARY=" + library, "CHECK=" + fromGuide(library)} }
 	service := func(server, options string, env ...string) guideService {
 		return guideService{command: func() *exec.Cmd {
 			cmd := exec.Command("sh", "-c", `exec "$0" -B -m `+server, python)
@@ -62,7 +58,11 @@ func TestGuideChecksPython(t *testing.T) {
 		check(t, prepareServer(database))
 		for _, library := range []string{"SQLAlchemy", "Django", "peewee"} {
 			t.Run(library, func(t *testing.T) {
-				threaded := service(gunicorn+"--threads=3 'service:slow_factory()'", "hook pool forks", fromGuide(library)...)
+				threaded := service(gunicorn+"--threads=3 'service:slow_factory()'", "pool forks", with(library)...)
+				checkConcurrentRequests(t, startGuideProgram(t, threaded, database.Address, "1"))
+			})
+			t.Run(library+" with its own hook", func(t *testing.T) {
+				threaded := service(gunicorn+"--threads=3 'service:slow_factory()'", "hook pool forks", with(library)...)
 				checkConcurrentRequests(t, startGuideProgram(t, threaded, database.Address, "1"))
 			})
 		}
@@ -71,23 +71,29 @@ func TestGuideChecksPython(t *testing.T) {
 	if !strings.Contains(example, ", health=health") {
 		t.Fatal("async_service.py can't take the check out of the guide's example")
 	}
-	pooledDjango := service(factory, "hook pool", fromGuide("Django")...)
+	// A child neither uses nor closes the connection of its parent's check.
+	forking := func(server, options, library string) guideService {
+		s := service(server, options, with(library)...)
+		s.parentsPool = 1
+		return s
+	}
+	pooledDjango := service(factory, "pool", with("Django")...)
 	pooledDjango.parentsPool, pooledDjango.spareThreads = 4, 4 // the defaults of psycopg's pool
 	compareWithUnchecked(t, map[string]guideService{
-		"SQLAlchemy":               service(module, "", fromGuide("SQLAlchemy")...),
-		"SQLAlchemy in a factory":  service(factory, "hook", fromGuide("SQLAlchemy")...),
-		"SQLAlchemy in Celery":     service(celery, "hook celery", fromGuide("SQLAlchemy")...),
-		"Django":                   service(factory, "", fromGuide("Django")...),
+		"SQLAlchemy":               service(module, "", with("SQLAlchemy")...),
+		"SQLAlchemy in a factory":  forking(factory, "", "SQLAlchemy"),
+		"SQLAlchemy in Celery":     forking(celery, "celery", "SQLAlchemy"),
+		"Django":                   service(factory, "", with("Django")...),
 		"Django with a pool":       pooledDjango,
-		"peewee":                   service(factory, "", fromGuide("peewee")...),
-		"peewee with a pool":       service(factory, "hook pool", fromGuide("peewee")...),
+		"peewee":                   service(factory, "", with("peewee")...),
+		"peewee with a pool":       forking(factory, "pool", "peewee"),
 		"FastAPI":                  service(uvicorn, "", example),
 		"FastAPI, scoped sessions": service(uvicorn, "scoped", example),
 		"FastAPI, Django":          service(uvicorn, "django", example),
 	})
 }
 
-// checkConcurrentRequests fails if a hook disturbs other requests, or leaves workers a shared connection.
+// checkConcurrentRequests fails if a fork disturbs other requests, or leaves workers a shared connection.
 func checkConcurrentRequests(t *testing.T, p *guideProgram) {
 	const callers, requestsEach = 8, 50
 	p.await("a response", func() bool { return p.selectNumber("1") == nil })

@@ -60,7 +60,6 @@ var guideExamples = map[string]struct{ page, text string }{
 	"boot bean":     {"spring-boot.md", "HealthCheck"},
 	"boot settings": {"spring-boot.md", "health-bean:"},
 	"javascript":    {"javascript.md", "health: (signal)"},
-	"fork hook":     {"python.md", "def forget_pools"},
 	"fastapi":       {"python.md", "FastAPI("},
 }
 

@@ -10,7 +10,8 @@ from pathlib import Path
 from types import SimpleNamespace
 from unittest import mock
 
-from support import Story, wait_for
+from fencekv._health_function import HealthFunction
+from support import Story, in_thread
 
 # The start of a worker. Its log goes into a list.
 QUICK = """
@@ -89,18 +90,38 @@ class Effects(Story):
 """
         self.assert_prints(self.with_modules({"optional.py": optional}, code))
 
-    def test_forks_after_a_check_warn_once(self):
+    def test_child_forgets_the_pools_of_a_check(self) -> None:
+        library = """
+            class PooledDatabase:
+                def __init__(self):
+                    self._connections = []
+                def _connect(self):
+                    return self._connections.pop() if self._connections else Connection()
+            class Connection:
+                def __del__(self):
+                    print("closed", flush=True)
+        """
         code = """
-    fork()
-    kv.config(key + "/", health=health, on_change=id)
-    await_calls(3)
-    print(logged)
-    for _ in range(2):
-        fork()
-        await_calls(3)
-    print(["register_at_fork" in line for line in logged])
+    from playhouse.pool import PooledDatabase
+    checked, other = PooledDatabase(), PooledDatabase()
+    def use(db):
+        db._connections.append(db._connect())
+    def show():
+        print(len(checked._connections), len(other._connections), flush=True)
+    use(other)
+    config = kv.config(key + "/", health=lambda: use(checked) or health(), on_change=id)
+    await_calls(2)
+    config.stopping()
+    if not os.fork():
+        show()
+        os._exit(0)
+    os.wait()
+    show()
+    print(logged, flush=True)
+    os._exit(0)
 """
-        self.assert_prints(self.worker(QUICK + code), "[]", "[True]")
+        program = self.with_modules({"playhouse/pool.py": library}, code)
+        self.assert_prints(program, "0 1", "1 1", "[]")
 
     def test_fork_waits_for_a_running_check(self):
         code = """
@@ -165,27 +186,26 @@ class Effects(Story):
 """
         self.assert_prints(self.worker(QUICK + code), "handled", "1 True")
 
-    def test_result_that_cannot_fail_warns_once(self):
-        cases = [
-            ("status_code is 503", SimpleNamespace(status_code=503)),
-            ("status is 500", SimpleNamespace(status=500)),
-            ("returncode is 2", subprocess.CompletedProcess([], 2)),
-            ("an exception", OSError()),
-            ("hasn't called", self.kv.close),
-            ("hasn't waited", Future()),
-            ("hasn't waited", contextmanager(lambda: iter([1]))()),
+    def test_result_that_shows_a_failure_fails(self) -> None:
+        cases: list[tuple[object, str]] = [
+            (None, ""),
+            (0, ""),
+            (SimpleNamespace(status_code=200), ""),
+            (SimpleNamespace(status="ok"), ""),
+            (subprocess.CompletedProcess([], 0), ""),
+            (SimpleNamespace(status_code=503), "status 503"),
+            (SimpleNamespace(status=500), "status 500"),
+            (subprocess.CompletedProcess([], 2), "exit code 2"),
+            (subprocess.CompletedProcess([], -9), "exit code -9"),
+            (OSError(), "it returned an exception"),
+            (self.kv.close, "it returned a function that it hasn't called"),
+            (Future(), "it returned work that it hasn't waited for"),
+            (contextmanager(lambda: iter([1]))(), "it returned work that it hasn't waited for"),
         ]
-        for doubt, result in cases:
-            results = [None, 0, SimpleNamespace(status_code=200), result, result, None, None]
-            with (
-                self.subTest(doubt),
-                mock.patch.multiple("fencekv._health", DELAY=0, INTERVAL=0.01),
-            ):
-                with self.assertLogs("fencekv") as logs:
-                    with self.kv.config(self.key + "/", health=lambda: results and results.pop(0)):
-                        wait_for(lambda: not results)
-                about_check = [line for line in logs.output if "health check" in line]
-                self.assertEqual([doubt in line for line in about_check], [True])
+        for result, failure in cases:
+            with self.subTest(repr(result)):
+                function = HealthFunction(lambda: result)
+                self.assertEqual(in_thread(function.call, lambda: False).result(), failure)
 
     def test_time_that_ends_before_the_first_check_warns(self):
         with self.assertLogs("fencekv") as logs:

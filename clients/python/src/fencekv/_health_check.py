@@ -17,11 +17,6 @@ from ._health_function import HealthFunction
 _SICK_PREFIX = "fails its health check: "
 _IMPORT_POLL = 0.1  # seconds
 
-_FORK_WARNING = (
-    "this process has forked after a health check. If the check uses a pool, the children share "
-    "its connections, and can get each other's responses. Drop those connections with "
-    "os.register_at_fork, as the section 'A check that uses a database' of the Python guide shows"
-)
 _HASTE_WARNING = (
     "healthy_within is %gs, and the first health check comes after a second. So rollouts will "
     "undo every change. Allow more, such as 60"
@@ -52,9 +47,7 @@ class HealthCheck:
         # The result of a call, or None for any other news.
         self._news: queue.SimpleQueue[str | None] = queue.SimpleQueue()
 
-        # Only the check's thread uses these.
-        self._forks_at_first_call: int | None = None
-        self._has_warned = False
+        self._has_called = False  # only the check's thread uses it
 
         self._mutex = threading.Lock()  # guards the fields below
         self._state = HealthState(within)
@@ -92,7 +85,6 @@ class HealthCheck:
                 wake_at = self._state.wake_at()
                 if self._awaits_first_call():
                     wake_at = min(wake_at, time.monotonic() + _IMPORT_POLL)
-            self._warn_of_fork()
             if begins:
                 self._begin_call()
             result = None
@@ -104,18 +96,11 @@ class HealthCheck:
         def call() -> None:
             self._news.put(self._function.call(self._is_awaited))
 
-        if self._forks_at_first_call is None:
-            self._forks_at_first_call = _fork.count()
+        self._has_called = True
         try:
             _fork.thread(call, "fencekv health call").start()
         except RuntimeError:
             self._news.put("no thread could start")
-
-    def _warn_of_fork(self) -> None:
-        has_forked = self._forks_at_first_call not in (None, _fork.count())
-        if has_forked and not self._has_warned:
-            self._has_warned = True
-            _log.warning(_FORK_WARNING)
 
     def _is_awaited(self) -> bool:
         return self._state.call is CallState.CURRENT and not self._is_stopping()
@@ -138,7 +123,7 @@ class HealthCheck:
         return begins
 
     def _awaits_first_call(self) -> bool:
-        return self._forks_at_first_call is None and self._state.phase is Phase.UNPROVEN
+        return not self._has_called and self._state.phase is Phase.UNPROVEN
 
     def _note_statement(self) -> bool:
         """Pass the program's state on, and return whether this process is checked."""

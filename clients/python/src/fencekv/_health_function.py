@@ -39,7 +39,6 @@ class HealthFunction:
         self._function = function
         self._gate = _fork_gate.ForkGate()
         self._logged = ""  # the last failure since a pass
-        self._has_doubted = False
 
     def call(self, is_awaited: Callable[[], bool]) -> str:
         """Return the failure, or "" for a pass. An exception's text may quote a secret."""
@@ -60,40 +59,7 @@ class HealthFunction:
         return failure
 
     def _call_and_release(self) -> str:
-        return _libraries.call_and_release(self._find_failure)
-
-    def _find_failure(self) -> str:
-        result = self._function()
-        self._warn_of_doubt(result)
-        return _failure_in(result)
-
-    def _warn_of_doubt(self, result: object) -> None:
-        """Programs may rely on the rule that any other result passes, so this only logs."""
-        if self._has_doubted or inspect.isawaitable(result):
-            return
-        with suppress(Exception):  # from a property of the result
-            if doubt := _doubt_about(result):
-                self._has_doubted = True
-                _log.warning(
-                    "the health check has returned %s, which counts as a pass. "
-                    "To fail, raise an exception or return False",
-                    doubt,
-                )
-
-
-def _doubt_about(result: object) -> str:
-    """Describe a result that suggests a check which can never fail."""
-    for name, lowest_failure in ("status_code", 400), ("status", 400), ("returncode", 1):
-        code = getattr(result, name, None)
-        if isinstance(code, int) and code >= lowest_failure:
-            return f"a result whose {name} is {code}"
-    if isinstance(result, BaseException):
-        return "an exception"
-    if inspect.isroutine(result):
-        return "a function that it hasn't called"
-    if isinstance(result, (Future, ContextDecorator)):
-        return "work that it hasn't waited for"
-    return ""
+        return _libraries.call_and_release(lambda: _failure_in(self._function()))
 
 
 def _failure_in(result: object) -> str:
@@ -105,7 +71,25 @@ def _failure_in(result: object) -> str:
         return "it returned an awaitable, which needs AsyncClient"
     if inspect.isgenerator(result) or inspect.isasyncgen(result):
         return "it returned a generator"
+    if isinstance(result, BaseException):
+        return "it returned an exception"
+    if inspect.isroutine(result):
+        return "it returned a function that it hasn't called"
+    if isinstance(result, (Future, ContextDecorator)):
+        return "it returned work that it hasn't waited for"
+    status = _number_in(result, "status_code") or _number_in(result, "status")
+    if status >= 400:
+        return f"status {status}"
+    if code := _number_in(result, "returncode"):
+        return f"exit code {code}"
     return ""
+
+
+def _number_in(result: object, name: str) -> int:
+    with suppress(Exception):  # the result lacks it, or its property fails
+        if isinstance(number := getattr(result, name), int):
+            return int(number)
+    return 0
 
 
 def _text_of(error: BaseException) -> str:

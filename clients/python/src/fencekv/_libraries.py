@@ -20,7 +20,7 @@ from contextlib import AsyncExitStack, contextmanager
 from contextvars import ContextVar
 from typing import Any, TypeVar
 
-from . import _log
+from . import _log, _shared_pools
 
 _T = TypeVar("_T")
 
@@ -75,6 +75,8 @@ def _begin(*owners: object) -> _Call:
         _wrap("peewee", "Database", "connect", _connect_peewee)
         _wrap("sqlalchemy.util", "ThreadLocalRegistry", "__call__", _get_scoped_session)
         _wrap("sqlalchemy.util", "ScopedRegistry", "__call__", _get_scoped_session)
+        for module, class_name, method, forget in _shared_pools.KINDS:
+            _wrap(module, class_name, method, functools.partial(_use_pool, forget))
     call = _Call(*owners)
     _call.set(call)
     return call
@@ -106,6 +108,14 @@ def _wrap(module: str, class_name: str, name: str, in_check: Callable[..., objec
     setattr(kind, name, method)
 
 
+def _use_pool(
+    forget: _shared_pools.Forget, _: _Call, pool: object, take: Callable[[], object]
+) -> object:
+    with _logging_failure():
+        _shared_pools.note(pool, forget)
+    return take()
+
+
 def _connect_peewee(call: _Call, database: Any, connect: Callable[[], object]) -> object:
     has_opened = connect()
     is_private = call.owns_thread() and getattr(database, "thread_safe", False)
@@ -133,4 +143,8 @@ def _has_django() -> bool:
 
 def _close_django() -> None:
     if _has_django():
-        sys.modules["django.db"].connections.close_all()
+        connections = sys.modules["django.db"].connections
+        connections.close_all()
+        for kind in map(type, connections.all(initialized_only=True)):
+            if hasattr(kind, "_connection_pools"):
+                _shared_pools.note(kind, _shared_pools.forget_django)

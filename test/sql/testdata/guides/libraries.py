@@ -1,6 +1,7 @@
 """Sets up each library as its manual says.
 
 A function returns the names that the guide's code uses, and select, which serves one request.
+hook is what a program may have to keep its pool from its children.
 """
 
 import os
@@ -14,6 +15,7 @@ def with_sqlalchemy():
 
     engine = create_engine("postgresql+psycopg://")
     Session = scoped_session(sessionmaker(engine))
+    hook = {"before": engine.dispose}
 
     def select(n):
         try:
@@ -35,6 +37,13 @@ def with_django():
     settings.configure(DATABASES={"default": database})
     django.setup()
     assert connection.vendor  # loads the driver, as models do
+    inherited = []
+
+    def forget_pools():
+        inherited.extend(connection._connection_pools.values())
+        connection._connection_pools.clear()
+
+    hook = {"after_in_child": forget_pools}
 
     def query(n):
         with connection.cursor() as cursor:
@@ -56,6 +65,7 @@ def with_peewee():
 
     if "pool" in OPTIONS:
         db = PooledPostgresqlDatabase(os.environ["PGDATABASE"], max_connections=4)
+        hook = {"before": db.close_idle}
     else:
         db = PostgresqlDatabase(os.environ["PGDATABASE"])
 

@@ -12,9 +12,8 @@ import libraries
 names = getattr(libraries, "with_" + os.environ["LIBRARY"].lower())()
 exec("def ping_database(): " + os.environ["CHECK"], names)
 health = names["ping_database"] if os.environ["CHECKED"] else None
-if health and "hook" in libraries.OPTIONS:
-    exec(os.environ.get("HOOK_CODE", ""), names)
-    exec(f"import os; os.register_at_fork({os.environ['HOOK']})", names)
+if "hook" in libraries.OPTIONS:
+    os.register_at_fork(**names["hook"])
 
 config = fencekv.Client(timeout=60).config("app/", health=health)
 time.sleep(3)  # the rest of a large program's import
