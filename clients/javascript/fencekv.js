@@ -7,8 +7,7 @@
 //
 // fencekv.d.ts describes every method. This file turns them into requests, and lib/ does the rest.
 
-import { checkOptionsOrIndex, checkRollbackTarget, checkWriteOptions } from "./lib/conditions.js";
-import { checkNotEmpty } from "./lib/conditions.js";
+import { checkNotEmpty, checkRollbackTarget, optionsIn } from "./lib/conditions.js";
 import { Config } from "./lib/config.js";
 import { consume } from "./lib/consumer.js";
 import { documentsOf, parseDocument } from "./lib/document.js";
@@ -39,11 +38,12 @@ export class Client {
   #turns = new Turns();
   #reportTurns = new Turns(); // a report that waits patiently must not hold up a registration
 
-  constructor(endpoints, options = {}) {
-    this.#nodes = new Nodes([endpoints].flat(), options);
+  constructor(endpoints, ...rest) {
+    this.#nodes = new Nodes([endpoints].flat(), optionsIn(rest));
   }
 
   static fromEnv(options = {}, env = process?.env ?? {}) {
+    options = optionsIn([options]);
     const { FENCEKV_CACERT: cacert, FENCEKV_CERT: cert, FENCEKV_KEY: key } = env;
     const allowPlaintext = env.FENCEKV_INSECURE_ALLOW_PLAINTEXT === "true";
     const logsIn = options.loginTokenFile || options.loginToken;
@@ -63,7 +63,8 @@ export class Client {
     return this.#nodes.storeId;
   }
 
-  async get(key, { signal, ...query } = {}) {
+  async get(key, ...rest) {
+    const { signal, ...query } = optionsIn(rest);
     const { headers, bytes } = await this.#nodes.read({ path: pathOf("kv", key), query, signal });
     return {
       bytes,
@@ -74,30 +75,33 @@ export class Client {
     };
   }
 
-  async config(layers, options = {}) {
-    return Config.start(this.#nodes, this.#reporter.bind(this), [layers].flat(), options);
+  async config(layers, ...rest) {
+    return Config.start(this.#nodes, this.#reporter.bind(this), [layers].flat(), optionsIn(rest));
   }
 
-  async document(prefix, { signal, ...query } = {}) {
+  async document(prefix, ...rest) {
+    const { signal, ...query } = optionsIn(rest);
     const { bytes } = await this.#nodes.read({ path: pathOf("document", prefix), query, signal });
     const text = new TextDecoder().decode(bytes);
     return { value: parseDocument(text), text };
   }
 
-  async *followDocument(prefix, { signal, onRetry, ...unknown } = {}) {
+  async *followDocument(prefix, ...rest) {
+    const { signal, onRetry, ...unknown } = optionsIn(rest);
     checkNoOptions(unknown);
     yield* documentsOf(this, prefix, { signal, onRetry });
   }
 
-  async meta(key, options) {
-    return this.read(pathOf("kv", key), { ...options, meta: true });
+  async meta(key, ...rest) {
+    return this.read(pathOf("kv", key), { ...optionsIn(rest), meta: true });
   }
 
-  async list(options) {
-    return this.read("/v1/kv", options);
+  async list(...rest) {
+    return this.read("/v1/kv", optionsIn(rest));
   }
 
-  async listAll({ signal, ...options } = {}) {
+  async listAll(...rest) {
+    const { signal, ...options } = optionsIn(rest);
     for (let attempts = 1; ; attempts++) {
       try {
         return await this.#listPages({ limit: 1000, ...options }, signal);
@@ -107,11 +111,12 @@ export class Client {
     }
   }
 
-  async changes(options) {
-    return this.read("/v1/history", options);
+  async changes(...rest) {
+    return this.read("/v1/history", optionsIn(rest));
   }
 
-  async diff({ signal, ...options } = {}) {
+  async diff(...rest) {
+    const { signal, ...options } = optionsIn(rest);
     const keys = [];
     for (let query = { limit: 1000, ...options }, { storeId } = this; ; ) {
       const answer = await this.#nodes.read({ path: "/v1/diff", query, storeId, signal });
@@ -123,30 +128,33 @@ export class Client {
     }
   }
 
-  async erase(key, options, ...extra) {
-    checkOptionsOrIndex(options, extra);
-    return this.#write(post(pathOf("erase", key)), options);
+  async erase(key, ...rest) {
+    return this.#write(post(pathOf("erase", key)), optionsIn(rest));
   }
 
-  async policies(options) {
-    return (await this.read("/v1/policies", options)).policies;
+  async policies(...rest) {
+    return (await this.read("/v1/policies", optionsIn(rest))).policies;
   }
 
-  async setPolicy(prefix, change, options) {
-    return this.#write({ ...post(pathOf("policies", prefix), change), method: "PUT" }, options);
+  async setPolicy(prefix, change, ...rest) {
+    const request = { ...post(pathOf("policies", prefix), change), method: "PUT" };
+    return this.#write(request, optionsIn(rest));
   }
 
-  async put(key, value, options, ...extra) {
-    checkWriteOptions(options, extra);
-    return this.#write({ method: "PUT", path: pathOf("kv", key), body: encode(value) }, options);
+  async put(key, value, ...rest) {
+    const { contentType, ...options } = optionsIn(rest);
+    const headers = { "Content-Type": contentType };
+    const request = { method: "PUT", path: pathOf("kv", key), headers, body: encode(value) };
+    return this.#write(request, options);
   }
 
-  async putWithTtl(key, value, { ttlMs, contentType, ifRevision, ...options } = {}) {
-    checkWriteOptions(options, []);
+  async putWithTtl(key, value, ...rest) {
+    const { ttlMs, contentType, ifRevision, ...options } = optionsIn(rest);
     return this.#write(ttlRequest(key, encode(value), { ttlMs, contentType, ifRevision }), options);
   }
 
-  async register(name, value, { ttlMs = 5000, contentType, onError, signal, ...unknown } = {}) {
+  async register(name, value, ...rest) {
+    const { ttlMs = 5000, contentType, onError, signal, ...unknown } = optionsIn(rest);
     checkNoOptions(unknown);
     if (!(Number.isInteger(ttlMs) && ttlMs >= 1000 && ttlMs <= 86_400_000)) {
       throw invalid(`ttlMs is ${ttlMs}.\nUse a whole number from 1000 to 86400000.`);
@@ -158,39 +166,40 @@ export class Client {
     return new Registration(this.#nodes, this.#turns, key, put, { ttlMs, onError, signal });
   }
 
-  async delete(key, options, ...extra) {
-    checkOptionsOrIndex(options, extra);
-    return this.#write({ method: "DELETE", path: pathOf("kv", key) }, options);
+  async delete(key, ...rest) {
+    return this.#write({ method: "DELETE", path: pathOf("kv", key) }, optionsIn(rest));
   }
 
-  async txn(transaction, options, ...extra) {
-    checkOptionsOrIndex(options, extra);
-    return this.#write({ ...txnRequest(transaction), scope: transaction.resource }, options);
+  async txn(transaction, ...rest) {
+    const request = { ...txnRequest(transaction), scope: transaction.resource };
+    return this.#write(request, optionsIn(rest));
   }
 
-  async checkTxn(transaction, options) {
+  async checkTxn(transaction, ...rest) {
+    const options = optionsIn(rest);
     return (await this.#ask(txnRequest(transaction), { "dry-run": true }, options)).refusals;
   }
 
-  async rollback(prefix, target, options, ...extra) {
-    checkWriteOptions(options, extra);
-    return this.#write(rollbackRequest(prefix, target), options);
+  async rollback(prefix, target, ...rest) {
+    return this.#write(rollbackRequest(prefix, target), optionsIn(rest));
   }
 
-  async checkRollback(prefix, target, options) {
-    return this.#ask(rollbackRequest(prefix, target), { "dry-run": true }, options);
+  async checkRollback(prefix, target, ...rest) {
+    return this.#ask(rollbackRequest(prefix, target), { "dry-run": true }, optionsIn(rest));
   }
 
-  async writeOnly(keys, options) {
-    const found = await this.#ask(post("/v1/write-only", { keys }), {}, options);
+  async writeOnly(keys, ...rest) {
+    const found = await this.#ask(post("/v1/write-only", { keys }), {}, optionsIn(rest));
     return [...found.writeOnly, ...(found.passwords ?? [])];
   }
 
-  async touch(resource, options) {
-    return this.#write(post(pathOf("touch", resource)), options);
+  async touch(resource, ...rest) {
+    return this.#write(post(pathOf("touch", resource)), optionsIn(rest));
   }
 
-  async *watch({ prefix, after, signal, onRetry, ...others } = {}) {
+  async *watch(...rest) {
+    const { prefix, after: start, signal, onRetry, ...others } = optionsIn(rest);
+    let after = start;
     const { storeId = after > 0 ? this.storeId : undefined, ...unknown } = others;
     checkNoOptions(unknown);
     const source = { storeId, traffic: others[TRAFFIC] };
@@ -213,19 +222,20 @@ export class Client {
     }
   }
 
-  async *follow({ prefix, keepLeased, report, name, signal, onRetry, ...others } = {}) {
+  async *follow(...rest) {
+    const { prefix, keepLeased, report, name, signal, onRetry, ...others } = optionsIn(rest);
     const { health, healthyWithinMs, ...unknown } = others;
     checkNoOptions(unknown);
     const healthOptions = healthOptionsOf(health, healthyWithinMs);
-    if (healthOptions && report === undefined) report = () => {};
     const follower = new Follower(this, { prefix, keepLeased, signal, onRetry });
-    if (report === undefined) {
+    if (report === undefined && !healthOptions) {
       yield* follower.trees();
       return;
     }
-    if (typeof report !== "function") throw invalid("report is no function.\nPass one.");
+    const use = report === undefined ? () => {} : report;
+    if (typeof use !== "function") throw invalid("report is no function.\nPass one.");
     const reporter = await this.#reporter([prefix], name, healthOptions);
-    yield* consume(this.#nodes, follower, reporter, { prefix, use: report, signal, onRetry });
+    yield* consume(this.#nodes, follower, reporter, { prefix, use, signal, onRetry });
   }
 
   async withLock(resource, options, work) {
@@ -248,7 +258,8 @@ export class Client {
     return result;
   }
 
-  async lock(resource, { ttlMs = 15_000, graceMs = ttlMs / 10, ...options } = {}) {
+  async lock(resource, ...rest) {
+    const { ttlMs = 15_000, graceMs = ttlMs / 10, ...options } = optionsIn(rest);
     if (!(graceMs >= 0 && graceMs <= ttlMs / 2)) {
       throw invalid(`graceMs is ${graceMs}.\nUse a number from 0 to half of ttlMs.`);
     }
@@ -259,11 +270,12 @@ export class Client {
     return lock;
   }
 
-  async acquire(resource, options) {
-    return jsonOf(await this.#acquire(resource, options));
+  async acquire(resource, ...rest) {
+    return jsonOf(await this.#acquire(resource, optionsIn(rest)));
   }
 
-  async renew({ resource, leaseId }, { signal, ...fields } = {}) {
+  async renew({ resource, leaseId }, ...rest) {
+    const { signal, ...fields } = optionsIn(rest);
     const request = post(pathOf("renew", resource), { ...fields, leaseId });
     return jsonOf(await this.#nodes.send({ ...request, signal, lane: "renewal" }));
   }
@@ -274,51 +286,53 @@ export class Client {
     return this.#write(request, { requestId: await randomId(), ...options });
   }
 
-  async revoke(resource, options = {}, ...extra) {
-    checkOptionsOrIndex(options, extra);
-    const { token, ...others } = options;
+  async revoke(resource, ...rest) {
+    const { token, ...others } = optionsIn(rest);
     checkNotEmpty({ token });
     return this.#write({ ...post(pathOf("revoke", resource)), query: { token } }, others);
   }
 
-  async fenced(key, options) {
-    return (await this.read(pathOf("fenced", key), options)).fenced;
+  async fenced(key, ...rest) {
+    return (await this.read(pathOf("fenced", key), optionsIn(rest))).fenced;
   }
 
-  async getLock(resource, options) {
-    return this.read(pathOf("locks", resource), options);
+  async getLock(resource, ...rest) {
+    return this.read(pathOf("locks", resource), optionsIn(rest));
   }
 
-  async listLocks(options) {
-    return this.read("/v1/locks", options);
+  async listLocks(...rest) {
+    return this.read("/v1/locks", optionsIn(rest));
   }
 
-  async decisions(options) {
-    return this.read("/v1/decisions", options);
+  async decisions(...rest) {
+    return this.read("/v1/decisions", optionsIn(rest));
   }
 
-  async timeline(resource, options) {
-    return this.read(pathOf("timeline", resource), options);
+  async timeline(resource, ...rest) {
+    return this.read(pathOf("timeline", resource), optionsIn(rest));
   }
 
-  async request(scope, id, options) {
-    return this.read(pathOf("requests", scope), { ...options, id });
+  async request(scope, id, ...rest) {
+    return this.read(pathOf("requests", scope), { ...optionsIn(rest), id });
   }
 
-  async seal(scope, id, { signal, requestBase } = {}) {
+  async seal(scope, id, ...rest) {
+    const { signal, requestBase, ...unknown } = optionsIn(rest);
+    checkNoOptions(unknown);
     const request = { ...post(pathOf("seal", scope)), query: { id }, requestBase, signal };
     return jsonOf(await this.#nodes.send(request));
   }
 
-  async whoami(options) {
-    return this.read("/v1/access/whoami", options);
+  async whoami(...rest) {
+    return this.read("/v1/access/whoami", optionsIn(rest));
   }
 
-  async status(options) {
-    return this.read("/v1/status", options);
+  async status(...rest) {
+    return this.read("/v1/status", optionsIn(rest));
   }
 
-  async read(path, { signal, ...query } = {}) {
+  async read(path, ...rest) {
+    const { signal, ...query } = optionsIn(rest);
     // Any other beginning would become part of the host's name, and send the secret elsewhere.
     if (!/^\/[^?#]*$/.test(path)) {
       throw invalid(`"${path}" is not a path.\nBegin with a slash. Pass parameters as options.`);
@@ -345,7 +359,7 @@ export class Client {
   }
 
   // Sends a POST that changes nothing.
-  async #ask(request, query, { signal, ...unknown } = {}) {
+  async #ask(request, query, { signal, ...unknown }) {
     checkNoOptions(unknown);
     return jsonOf(await this.#nodes.read({ ...request, query, signal }));
   }
@@ -363,8 +377,8 @@ export class Client {
     return { keys, storeRevision, storeId };
   }
 
-  async #write(request, options = {}) {
-    const { token, ifRevision, reason, contentType, ...others } = options;
+  async #write(request, options) {
+    const { token, ifRevision, reason, ...others } = options;
     const { requestId, requestBase, signal, ...unknown } = others;
     checkNoOptions(unknown);
     checkNotEmpty({ token, ifRevision });
@@ -372,7 +386,6 @@ export class Client {
       "Fence-Token": token,
       "If-Match": ifRevision === undefined ? undefined : `"${ifRevision}"`,
       "Change-Reason": reason && latin1(encode(reason)),
-      "Content-Type": contentType,
       ...request.headers,
     };
     const complete = merge(request, { headers, requestId, requestBase, signal });

@@ -5,42 +5,29 @@ import { invalid } from "./errors.js";
 
 const CONDITION_FIELDS = ["to", "only", "tokens", "unchanged"]; // and those that begin with "if"
 
-// JavaScript finds no fields in these, so they would count as empty options.
-const FIELDLESS_TYPES = ["Number", "BigInt", "Date", "Promise"];
-const NO_TARGET_TYPES = [...FIELDLESS_TYPES, "Array", "Set", "Map", "Boolean", "Symbol"];
-
-let hasWarnedOfNumber = false;
+const NO_TARGET_TYPES =
+  ["Number", "BigInt", "Date", "Promise", "Array", "Set", "Map", "Boolean", "Symbol"];
 
 /**
- * Is checkWriteOptions for a method whose options are its second argument. Array.from, iterator
- * helpers and p-map pass an index there, which looks just like a revision.
- * @param {any} options @param {unknown[]} extra the arguments after the options
+ * Returns the options of a call. Anything but an object would count as empty options, so it is
+ * refused, like an argument after them.
+ * @param {any[]} rest the call's arguments from the place of its options on @returns {any}
  */
-export function checkOptionsOrIndex(options, extra) {
-  if (!(Number.isInteger(options) && options >= 0)) return checkWriteOptions(options, extra);
-  if (hasWarnedOfNumber || isCallback(extra)) return;
-  hasWarnedOfNumber = true;
-  console.warn("fencekv: a write ignores the number in the place of its options. Name a " +
-    "condition, as in { ifRevision: 7 } or { token: 7 }. If the number is an index, wrap the " +
-    "call, as in (key) => kv.delete(key).");
-}
-
-/**
- * Refuses a revision or token in the place of a write's options.
- * @param {any} options @param {unknown[]} extra the arguments after the options
- */
-export function checkWriteOptions(options, extra) {
-  if (isAbsent(options) || isCallback(extra)) return;
-  const hidesCondition =
-    options instanceof Map && (options.has("token") || options.has("ifRevision"));
-  if (hidesCondition || FIELDLESS_TYPES.includes(typeNameOf(options))) {
-    throw invalid(`The options have the type ${typeNameOf(options)}.\n` +
-      "Pass an object that names each one, such as { ifRevision: 7 } or { token: 7 }.");
+export function optionsIn(rest) {
+  const [options, ...extra] = rest;
+  // keys.map(kv.delete.bind(kv)) passes each key's index, and then the keys.
+  if (Number.isInteger(options) && Array.isArray(extra[0])) return {};
+  if (extra.some((argument) => argument !== undefined)) {
+    throw invalid("There is an argument after the options.\nPass all options in one object.");
   }
-  // node:http would send no header at all.
-  if (Array.isArray(options.token) && options.token.length === 0) {
-    throw invalid("token is an empty array.\nPass a number, or leave it out.");
+  // A 0 is a revision, which says that the key must not exist.
+  if (isAbsent(options) && options !== 0) return {};
+  if (typeNameOf(options) !== "Object") {
+    throw invalid(`The options must be an object, but have the type ${typeNameOf(options)}.\n` +
+      "Name each one, as in { ifRevision: 7 }. If a callback gets an index there, wrap the call, " +
+      "as in (key) => kv.delete(key).");
   }
+  return options;
 }
 
 /**
@@ -50,6 +37,9 @@ export function checkWriteOptions(options, extra) {
 export function checkNotEmpty(fields) {
   for (const [name, value] of Object.entries(fields)) {
     if (value === "") throw invalid(`${name} is empty text.\nPass a number, or leave it out.`);
+    if (Array.isArray(value) && value.length === 0) { // node:http would send no header at all
+      throw invalid(`${name} is an empty array.\nPass a number, or leave it out.`);
+    }
   }
 }
 
@@ -73,26 +63,18 @@ export function checkField(name, value) {
   const isCondition = mayBeNull || /^if[A-Z]/.test(name);
   const isLeftOut = given === undefined || (mayBeNull && given === null);
   if (!isCondition || isLeftOut) return value;
-  checkNotEmpty({ [name]: value });
+  if (value === "") checkNotEmpty({ [name]: value }); // a list of tokens may be empty
   if ((JSON.stringify(value) ?? "null") !== "null") return value;
   const shown = typeof given === "function" ? "a function" : String(given);
   throw invalid(`${name} is ${shown}.\nGive it a valid value, or leave it out.`);
 }
 
 /**
- * Falsy arguments are absent, as in `revision && { ifRevision: revision }`. NaN is a failed parse.
+ * Falsy arguments are absent, as in `isGuarded && { ifRevision }`. NaN is a failed parse.
  * @param {unknown} argument
  */
 function isAbsent(argument) {
   return !argument && !Number.isNaN(argument);
-}
-
-/**
- * keys.map(kv.delete.bind(kv)) passes each key's index, and then the keys.
- * @param {unknown[]} extra the arguments after the options
- */
-function isCallback([collection]) {
-  return Array.isArray(collection) || collection instanceof Map;
 }
 
 /** @param {unknown} value @returns {string} such as "Date" */

@@ -135,15 +135,8 @@ export function invalid(detail, options) {
   return new FencekvError({ code: "invalid_request", title: "Invalid request", detail }, options);
 }
 
-// A string in the place of the options is spread into options named 0, 1 and so on.
-export function checkNotString(options) {
-  if (options?.[0] === undefined) return;
-  throw invalid('The options must be an object.\nName each one, as in { prefix: "app/" }.');
-}
-
 // A misspelled condition must not turn into a write without one.
 export function checkNoOptions(unknown) {
-  checkNotString(unknown);
   const [name] = Object.keys(unknown);
   if (name) throw invalid(`There is no option "${name}".\nCheck its spelling.`);
 }

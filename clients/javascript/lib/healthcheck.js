@@ -26,26 +26,7 @@ export function healthOptionsOf(health, withinMs = DEFAULT_HEALTHY_WITHIN_MS) {
     console.warn(`fencekv: healthyWithinMs is ${withinMs}, and the first check comes after a ` +
       "second. So rollouts will undo every change. Pass milliseconds, such as 120_000.");
   }
-  return { health: warningOfUnfinished(health), withinMs: withinMs || DEFAULT_HEALTHY_WITHIN_MS };
-}
-
-/**
- * Wraps a check, and warns once if it returns a function, a generator or an emitter such as the
- * request of node:http. Nothing waits for those, so they always pass.
- * @param {HealthOptions["health"]} health @returns {HealthOptions["health"]}
- */
-function warningOfUnfinished(health) {
-  let hasWarned = false;
-  return (signal) => {
-    const result = /** @type {any} */ (health(signal));
-    if (hasWarned || typeof result?.then === "function") return result;
-    hasWarned = [result, result?.next, result?.on].some((each) => typeof each === "function");
-    if (hasWarned) {
-      console.warn("fencekv: health has returned work that has not ended, so it passes whatever " +
-        "happens. Return a boolean, or a promise of the result.");
-    }
-    return result;
-  };
+  return { health, withinMs: withinMs || DEFAULT_HEALTHY_WITHIN_MS };
 }
 
 export class HealthCheck {
@@ -144,15 +125,43 @@ export class HealthCheck {
  */
 async function callHealth(health, signal) {
   try {
-    const result = /** @type {any} */ (await health(signal));
-    if (result === false) return "it has returned false";
-    if (typeof result?.ok !== "boolean") return "";
-    discardBody(result);
-    if (result.ok) return "";
-    return Number.isInteger(result.status) ? `status ${result.status}` : "its result is not ok";
+    const returned = health(signal);
+    if (isUnfinished(returned)) return "it has returned work that has not ended";
+    return failureIn(await returned);
   } catch (error) {
     return messageOf(error) || "no reason given";
   }
+}
+
+/**
+ * Recognizes a function, a generator, and an emitter such as the request of node:http. Nothing
+ * waits for those, so they say nothing about the program.
+ * @param {any} result
+ */
+function isUnfinished(result) {
+  if (typeof result?.then === "function" || statusOf(result) !== undefined) return false;
+  return [result, result?.next, result?.on].some((each) => typeof each === "function");
+}
+
+/** @param {any} result @returns {string} */
+function failureIn(result) {
+  if (result === false) return "it has returned false";
+  if (result instanceof Error) throw result;
+  const status = statusOf(result);
+  if (typeof result?.ok === "boolean") {
+    discardBody(result);
+    if (result.ok) return "";
+    return status === undefined ? "its result is not ok" : `status ${status}`;
+  }
+  if (status === undefined) return "";
+  const isOfSpawnSync = "pid" in result && "signal" in result;
+  if (isOfSpawnSync) return status === 0 ? "" : `exit code ${status}`;
+  return status >= 400 ? `status ${status}` : "";
+}
+
+/** @param {any} response of any HTTP library @returns {number | undefined} */
+function statusOf(response) {
+  return [response?.statusCode, response?.status].find(Number.isInteger);
 }
 
 /** An unread body would hold its connection. @param {any} response */

@@ -1,7 +1,7 @@
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
-import { checkOptionsOrIndex, checkWriteOptions } from "./conditions.js";
+import { optionsIn } from "./conditions.js";
 import { briefId, jsonOf, pathOf, post } from "./encoding.js";
-import { errorOf, LockLostError } from "./errors.js";
+import { errorOf, invalid, LockLostError } from "./errors.js";
 import { Deadline, onAbort, pauseSince, startTimer, within } from "./time.js";
 import { URGENT, urgentPace } from "./traffic.js";
 
@@ -64,19 +64,20 @@ export class Lock {
     return Math.max(0, Math.floor(this.#lastsMs - this.#sent.elapsedMs));
   }
 
-  async put(key, value, options, ...extra) {
-    checkWriteOptions(options, extra);
-    return this.#guard(options, (token) => this.#client.put(key, value, { ...options, token }));
+  async put(key, value, ...rest) {
+    const options = this.#withToken(optionsIn(rest));
+    return this.#guard(options, () => this.#client.put(key, value, options));
   }
 
-  async delete(key, options, ...extra) {
-    checkOptionsOrIndex(options, extra);
-    return this.#guard(options, (token) => this.#client.delete(key, { ...options, token }));
+  async delete(key, ...rest) {
+    const options = this.#withToken(optionsIn(rest));
+    return this.#guard(options, () => this.#client.delete(key, options));
   }
 
-  async txn(ops, options, ...extra) {
-    return this.#guard(options, (token) =>
-      this.#client.txn({ resource: this.resource, tokens: [token], ops }, options, ...extra));
+  async txn(ops, ...rest) {
+    const options = optionsIn(rest);
+    const transaction = { resource: this.resource, tokens: [this.token], ops };
+    return this.#guard(options, () => this.#client.txn(transaction, options));
   }
 
   async release(options) {
@@ -86,12 +87,19 @@ export class Lock {
     this.#released ??= await this.#client.release(this.#lease, { ...options, requestId });
   }
 
+  #withToken(options) {
+    if (options.token && Number(options.token) !== this.token) {
+      throw invalid("A lock sends its own token.\nTo send another one, call the client's method.");
+    }
+    return { ...options, token: this.token };
+  }
+
   // A write that has begun continues even if the lock ends, and so does a resend. The token makes
   // that safe, and the caller learns the outcome.
   async #guard(options, write) {
-    if (options?.requestBase === undefined) this.signal.throwIfAborted();
+    if (options.requestBase === undefined) this.signal.throwIfAborted();
     try {
-      return await write(this.token);
+      return await write();
     } catch (error) {
       if (error instanceof LockLostError) this.#endByRefusal(error);
       throw error;

@@ -6,7 +6,7 @@ import { DirectHttp } from "./direct.js";
 import { briefId, isPresent, jsonOf, merge, pathOf, post, present } from "./encoding.js";
 import { randomId, storeIdOf } from "./encoding.js";
 import { Endpoints, hasName } from "./endpoints.js";
-import { checkNoOptions, checkNotString, errorOf, failureOf, hintsOf, invalid } from "./errors.js";
+import { checkNoOptions, errorOf, failureOf, hintsOf, invalid } from "./errors.js";
 import { otherStoreError, problemError, replacedError, strangerError } from "./errors.js";
 import { watchEndError } from "./errors.js";
 import { lacksFile } from "./files.js";
@@ -80,7 +80,6 @@ export class Nodes {
   }
 
   read(request) {
-    checkNotString(request.query);
     const once = !this.#retryReads && { attemptMs: this.#timeoutMs, once: true };
     const storeId = request.query?.revision ? this.storeId : undefined;
     const traffic = request.query?.[TRAFFIC];

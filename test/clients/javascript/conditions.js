@@ -6,7 +6,8 @@ import { inspect } from "node:util";
 import { setUp } from "./driver.js";
 
 const NO_OPTIONS = [
-  NaN, -1, 7n, new Date(), Promise.resolve({ ifRevision: 7 }), new Map([["token", 7]]),
+  NaN, -1, 0, 7, 7n, true, () => 7, new AbortController().signal, new Map([["reason", "x"]]),
+  new Date(), Promise.resolve({ ifRevision: 7 }), new Map([["token", 7]]),
 ];
 const NO_JSON = [NaN, Infinity, new Date(NaN), () => 7, Symbol("7")];
 
@@ -33,15 +34,36 @@ export default {
         (options) => lock.put(key, "v", options),
         (options) => lock.delete(key, options),
         (options) => lock.txn(ops, options),
+        (options) => kv.setPolicy(resource, { maxKeys: 9 }, options),
+        (options) => kv.touch(key, options),
+        (options) => kv.seal(key, "id", options),
+        (options) => kv.get(key, options),
+        (options) => kv.meta(key, options),
+        (options) => kv.document(resource, options),
+        (options) => kv.listAll(options),
+        (options) => kv.watch(options).next(),
+        (options) => kv.lock(key, options),
+        (options) => kv.register(key, "v", options),
+        (options) => kv.config(resource, options),
       ],
       [
-        [7],
-        (options) => kv.put(key, "v", options),
-        (options) => kv.rollback(resource, {}, options),
+        [7, { ifRevision: 7 }],
+        (extra) => kv.put(key, "v", {}, extra),
+        (extra) => kv.delete(key, undefined, extra),
+      ],
+      [
+        [{ contentType: "text/plain" }, { base: 7 }],
+        (options) => kv.delete(key, options),
+        (options) => kv.txn({ resource, ops }, options),
+        (options) => kv.seal(key, "id", options),
+      ],
+      [
+        [{ token: lock.token + 1 }],
         (options) => lock.put(key, "v", options),
+        (options) => lock.delete(key, options),
       ],
       [
-        [...NO_OPTIONS, 7, true, [], [7], new Set([7]), async () => 7],
+        [NaN, 7, 7n, true, new Date(), Promise.resolve(), new Map(), [], new Set(), async () => 7],
         (target) => kv.rollback(resource, target),
         (target) => kv.checkRollback(resource, target),
       ],
@@ -109,8 +131,8 @@ export default {
     const { key: name, ...rest } = await setUp();
     const kv = /** @type {any} */ (rest.kv);
     const [resource, key] = [`${name}/`, `${name}/k`];
-    for (const absent of [0, false, ""]) await kv.put(key, "old", absent);
-    for (const token of [null, false]) await kv.put(key, "old", { token }, 7);
+    for (const absent of [null, false, ""]) await kv.put(key, "old", absent);
+    for (const token of [null, false]) await kv.put(key, "old", { token });
     for (const target of [null, false, { to: null, only: null, tokens: null }]) {
       await kv.txn({ resource, tokens: null, ops: [{ op: "put", key, value: "new" }] });
       await kv.rollback(resource, target);
@@ -119,6 +141,7 @@ export default {
 
     const keys = [`${name}/a`, `${name}/b`];
     for (const each of keys) await kv.put(each, "v");
+    await Promise.all(keys.map(kv.get.bind(kv)));
     await Promise.all(keys.map(kv.delete.bind(kv)));
     await kv.withLock(resource, async (lock) => {
       const batches = keys.map((each) => [{ op: "put", key: each, value: "v" }]);
@@ -126,40 +149,5 @@ export default {
       await Promise.all([...keys, key].map(lock.delete.bind(lock)));
     });
     assert.deepEqual((await kv.list({ prefix: resource })).keys, []);
-  },
-
-  async "an index in the place of the options only gives one warning"() {
-    const { key: name, ...rest } = await setUp();
-    const kv = /** @type {any} */ (rest.kv);
-    const resource = `${name}/`;
-    const keys = [`${name}/a`, `${name}/b`];
-    const batches = keys.map((key) => [{ op: "put", key, value: "v" }]);
-    const callEach = (values, owner, method) =>
-      Promise.all(Array.from(values, owner[method].bind(owner)));
-    const count = async () => (await kv.list({ prefix: resource })).keys.length;
-
-    // The first calls warn before they wait, so no other story runs meanwhile.
-    const { warn } = console;
-    const warnings = [];
-    console.warn = (text) => warnings.push(text);
-    const written = callEach(batches.map((ops) => ({ resource, ops })), kv, "txn");
-    console.warn = warn;
-    await written;
-    assert.equal(warnings.length, 1);
-    assert.match(warnings[0], /^fencekv: .* ifRevision/);
-
-    assert.equal(await count(), 2);
-    await callEach(keys, kv, "delete");
-    assert.equal(await count(), 0);
-    await callEach(keys, kv, "erase");
-    await kv.withLock(resource, async (lock) => {
-      await callEach(batches, lock, "txn");
-      assert.equal(await count(), 2);
-      await callEach(keys, lock, "delete");
-    });
-    assert.equal(await count(), 0);
-    for (const key of keys) await kv.acquire(key, { ttlMs: 3_600_000 });
-    await callEach(keys, kv, "revoke");
-    for (const key of keys) await kv.acquire(key, { ttlMs: 3_600_000 });
   },
 };

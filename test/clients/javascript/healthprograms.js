@@ -38,6 +38,16 @@ async function checkResults(pass) {
   const cases = [
     [() => {}, ""],
     [async () => true, ""],
+    [async () => new EventEmitter(), ""],
+    [async () => ({ status: 204 }), ""],
+    [async () => ({ status: 503 }), "status 503"],
+    [() => Object.assign(new EventEmitter(), { statusCode: 200 }), ""],
+    [async () => ({ statusCode: 500 }), "status 500"],
+    [() => ({ pid: 7, signal: null, status: 1 }), "exit code 1"],
+    [async () => new Error("down"), "down"],
+    [() => new EventEmitter(), "it has returned work that has not ended"],
+    [() => () => false, "it has returned work that has not ended"],
+    [function* () { yield false; }, "it has returned work that has not ended"],
     [() => new Response("fine"), ""],
     [async () => false, "it has returned false"],
     [() => new Response("a secret", { status: 503 }), "status 503"],
@@ -140,11 +150,7 @@ async function checkWarnings(pass) {
   /** @type {[Function, number, RegExp][]} */
   const cases = [
     [() => {}, 60_000, /^$/],
-    [async () => new EventEmitter(), 60_000, /^$/],
     [() => {}, 60, /^fencekv: healthyWithinMs is 60, .*$/],
-    [() => new EventEmitter(), 60_000, /^fencekv: health has returned work .*$/],
-    [() => () => false, 60_000, /^fencekv: health has returned work .*$/],
-    [function* () { yield false; }, 60_000, /^fencekv: health has returned work .*$/],
   ];
   for (const [health, withinMs, want] of cases) {
     const warnings = [];

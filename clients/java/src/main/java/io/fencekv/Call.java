@@ -89,6 +89,20 @@ final class Call {
     return this;
   }
 
+  Call condition(String tag) {
+    if (!headers.getOrDefault("If-Match", tag).equals(tag)) {
+      throw new IllegalArgumentException("a write can't be at two different revisions");
+    }
+    return header("If-Match", tag);
+  }
+
+  Call contentType(String type) {
+    if (!"PUT".equals(method)) {
+      throw new IllegalArgumentException("only the value of a put has a content type");
+    }
+    return header("Content-Type", type);
+  }
+
   Call json(Map<String, ?> body) {
     fields = body;
     return header("Content-Type", "application/json");

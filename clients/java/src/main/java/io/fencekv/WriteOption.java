@@ -5,7 +5,7 @@ import java.util.Objects;
 import java.util.function.Consumer;
 import java.util.stream.Stream;
 
-/** An option of a write. The store refuses one that has no meaning for the call. */
+/** An option of a write. A call refuses one that has no meaning for it. */
 public final class WriteOption {
   private final Consumer<Call> setting;
   private final List<Long> tokens;
@@ -17,17 +17,17 @@ public final class WriteOption {
 
   /** Writes only if the key is at this revision. 0 means that it must not exist. */
   public static WriteOption ifRevision(long revision) {
-    return header("If-Match", "\"" + revision + "\"");
+    return new WriteOption(call -> call.condition("\"" + revision + "\""));
   }
 
   /** Stores a type with the value of a put. */
   public static WriteOption contentType(String type) {
-    return header("Content-Type", type);
+    return new WriteOption(call -> call.contentType(type));
   }
 
   /** Shows a reason in the history of the keys. */
   public static WriteOption reason(String reason) {
-    return header("Change-Reason", reason);
+    return new WriteOption(call -> call.header("Change-Reason", reason));
   }
 
   /** Sends the fencing token of a lock that is held elsewhere. A transaction takes several. */
@@ -47,9 +47,5 @@ public final class WriteOption {
 
   Stream<Long> tokens() {
     return tokens.stream();
-  }
-
-  private static WriteOption header(String name, String text) {
-    return new WriteOption(call -> call.header(name, text));
   }
 }

@@ -55,6 +55,12 @@ class KeysTest extends Story {
 
   @Test
   void badInputChangesNothing() {
+    var text = WriteOption.contentType("text/plain");
+    assertThrows(IllegalArgumentException.class, () -> kv.delete(key, text));
+    assertThrows(IllegalArgumentException.class,
+        () -> kv.txn(prefix, List.of(Op.put(key, "")), text));
+    assertThrows(IllegalArgumentException.class,
+        () -> kv.put(key, "", WriteOption.ifRevision(7), WriteOption.ifRevision(0)));
     var twoLines = WriteOption.reason("one\r\ntwo");
     assertThrows(IllegalArgumentException.class, () -> kv.put(key, "", twoLines));
     assertThrows(IllegalArgumentException.class, () -> kv.put(key + "😀".charAt(0), ""));
