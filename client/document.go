@@ -22,33 +22,21 @@ func (t *Tree) JSON(prefix string) []byte {
 	return document.ToJSON(keys)
 }
 
-// Decode decodes the document of [Tree.JSON] into a struct or a map, as package encoding/json does. A number in a
-// value of type any becomes a json.Number, so that it is never rounded. A number in a time.Duration counts
-// nanoseconds. log/slog gets one warning about each likely mistake, such as a duration of 30, or an unused key
-// pool_size beside an unset field PoolSize.
-func (t *Tree) Decode(prefix string, into any) error {
-	return t.bind(prefix, into, false)
-}
-
-// Convert is like [Tree.Decode], but lets the type of each field say what its value means:
+// Convert decodes the document of [Tree.JSON] into a struct or a map, as package encoding/json does. A number in a
+// value of type any becomes a json.Number, so that it is never rounded. The type of each field says what its value
+// means:
 //
-//   - A time.Duration takes text such as 30s.
+//   - A time.Duration takes text such as 30s. A number counts nanoseconds, so one that is probably meant as
+//     seconds or milliseconds, such as 30, is an error.
 //   - A string takes a number or a boolean, such as a password of digits. Numbers and booleans take their text.
 //   - A boolean also takes 1, yes, on and their opposites, in any case.
 //   - A slice takes text with commas, such as a,b, or the text of a JSON list.
 //   - A nested struct or map takes flat keys such as db.host and DB_HOST. If the section has the same key, that
 //     one counts, with a warning.
 //
-// Every value that Decode binds stays the same.
+// log/slog gets one warning about each likely mistake, such as an unused key pool_size beside an unset field PoolSize.
 func (t *Tree) Convert(prefix string, into any) error {
-	return t.bind(prefix, into, true)
-}
-
-// loggedWarnings keeps a loop over changes from repeating them. They name only the fields of the program's types.
-var loggedWarnings sync.Map
-
-func (t *Tree) bind(prefix string, into any, convert bool) error {
-	warnings, err := bind.Decode(t.JSON(prefix), into, bind.Options{Convert: convert})
+	warnings, err := bind.Decode(t.JSON(prefix), into, nil)
 	for _, warning := range warnings {
 		if _, logged := loggedWarnings.LoadOrStore(warning, true); !logged {
 			logs.Warn("fencekv: "+warning.Text, "prefix", prefix)
@@ -56,3 +44,9 @@ func (t *Tree) bind(prefix string, into any, convert bool) error {
 	}
 	return err
 }
+
+// Decode is [Tree.Convert].
+func (t *Tree) Decode(prefix string, into any) error { return t.Convert(prefix, into) }
+
+// loggedWarnings keeps a loop over changes from repeating them. They name only the fields of the program's types.
+var loggedWarnings sync.Map

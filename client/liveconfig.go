@@ -20,22 +20,17 @@ import (
 
 // ConfigOptions are the options of FollowConfig. Its functions never run at the same time, except for Health.
 type ConfigOptions[T any] struct {
-	// Layers are prefixes that end in a slash. A later one overrides the earlier ones. You need the right read on
-	// each, and rollout on the last.
+	// Layers are prefixes that end in a slash. A later one overrides the earlier ones, also if it spells a key
+	// differently, such as DB_HOST for db.host. You need the right read on each, and rollout on the last.
 	Layers []string
-	// Convert decodes like [Tree.Convert], so that 30s is a duration and 123456 can be a string. A later layer
-	// then also wins if it spells a key differently, such as DB_HOST for db.host.
-	Convert bool
 	// Optional lists the layers that may be empty. Any other empty layer is an error.
 	Optional []string
 	// Name is what rollouts call this consumer. Default: the program, its host and its process ID.
 	Name string
 	// Cache is a file for the last good document, from which your program can start during an outage. Its
-	// directory must exist. The file is not encrypted, and only its owner can read it.
+	// directory must exist. The file is not encrypted, and only its owner can read it. One that was written for
+	// none of the client's endpoints is refused, because it may be from another cluster.
 	Cache string
-	// StrictCache refuses a cache that was written for none of the client's endpoints, such as a copy from
-	// production. By default, that is only a warning.
-	StrictCache bool
 
 	// Check gets each new value before anybody else, and may complete it. An error or a panic refuses the value.
 	Check func(*T) error
@@ -46,7 +41,7 @@ type ConfigOptions[T any] struct {
 	// OnChange gets each value after the first, once it is current. An error or a panic refuses it, and the
 	// previous value becomes current again.
 	OnChange func(*T) error
-	// OnError gets each refusal, each [CutOffError], doubtful values such as a duration of 30, and trouble with
+	// OnError gets each refusal, each [CutOffError], a key in two spellings, and trouble with
 	// the cache or the reports. Default: a warning to log/slog. Warnings about unused keys always go there.
 	OnError func(error)
 
@@ -91,7 +86,7 @@ type configRefusal struct {
 	byCheck  bool
 }
 
-// FollowConfig reads layers of configuration as one document, decodes that like [Tree.Decode], and keeps the
+// FollowConfig reads layers of configuration as one document, decodes that like [Tree.Convert], and keeps the
 // result current in the background. The last good value stays in use through outages and bad changes.
 //
 // If the store can't be reached, or has no document that passes the check, the first value comes from the cache.
@@ -156,7 +151,7 @@ func (l *LiveConfig[T]) Close() {
 }
 
 func (l *LiveConfig[T]) start(ctx context.Context) error {
-	if err := l.cache.findFlaw(l.options.StrictCache); err != nil {
+	if err := l.cache.findFlaw(); err != nil {
 		l.warn(err)
 	}
 	for {
@@ -190,7 +185,7 @@ func (l *LiveConfig[T]) start(ctx context.Context) error {
 }
 
 func (l *LiveConfig[T]) useCache() bool {
-	saved, err := l.cache.read(l.options.StrictCache)
+	saved, err := l.cache.read()
 	if saved != nil && !l.isRefused(*saved) {
 		l.reporter.hide(saved.JSON)
 		err = l.use(*saved).why

@@ -14,7 +14,7 @@ import (
 func (l *LiveConfig[T]) bind(d configDocument, value *T) error {
 	var warnings []bind.Warning
 	err := l.call(func(into *T) (err error) {
-		warnings, err = bind.Decode(d.JSON, into, l.bindOptions(d))
+		warnings, err = bind.Decode(d.JSON, into, l.spansOf(d))
 		return err
 	}, value)
 	if err != nil {
@@ -35,8 +35,8 @@ func (l *LiveConfig[T]) bind(d configDocument, value *T) error {
 	return nil
 }
 
-// bindOptions reuses the spans until a key is added, deleted or moved to another layer.
-func (l *LiveConfig[T]) bindOptions(d configDocument) bind.Options {
+// spansOf reuses the spans until a key is added, deleted or moved to another layer.
+func (l *LiveConfig[T]) spansOf(d configDocument) bind.Spans {
 	if !sameOrigins(l.origins, d.Origins) {
 		layers := make(map[string]int, len(d.Origins))
 		for key, layer := range d.Origins {
@@ -44,7 +44,7 @@ func (l *LiveConfig[T]) bindOptions(d configDocument) bind.Options {
 		}
 		l.origins, l.spans = d.Origins, bind.SpansOf(layers)
 	}
-	return bind.Options{Convert: l.options.Convert, Spans: l.spans}
+	return l.spans
 }
 
 // bindsAlike reports whether two documents have the same digest, and the same spellings win in both. A key that
@@ -53,11 +53,11 @@ func (l *LiveConfig[T]) bindsAlike(a, b configDocument) bool {
 	if a.Digest != b.Digest {
 		return false
 	}
-	if !l.options.Convert || sameOrigins(a.Origins, b.Origins) {
+	if sameOrigins(a.Origins, b.Origins) {
 		return true
 	}
-	one, _ := bind.Fit(a.JSON, reflect.TypeFor[T](), l.bindOptions(a))
-	other, _ := bind.Fit(a.JSON, reflect.TypeFor[T](), l.bindOptions(b))
+	one, _, _ := bind.Fit(a.JSON, reflect.TypeFor[T](), l.spansOf(a))
+	other, _, _ := bind.Fit(a.JSON, reflect.TypeFor[T](), l.spansOf(b))
 	return bytes.Equal(one, other)
 }
 

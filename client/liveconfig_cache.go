@@ -40,18 +40,15 @@ func newConfigCache(path string, layers, endpoints []string) configCache {
 }
 
 // findFlaw returns a flaw that the next write would hide until an outage.
-func (c *configCache) findFlaw(strict bool) error {
-	if info, err := os.Stat(c.path); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
-		return cacheorigin.FindFlaw(c.path, strict, "StrictCache", func(checksOrigin bool) error {
-			_, err := c.read(checksOrigin)
-			return err
-		})
-	}
-	return nil
+func (c *configCache) findFlaw() error {
+	return cacheorigin.FindFlaw(c.path, func() error {
+		_, err := c.read()
+		return err
+	})
 }
 
 // read returns nil without an error if there is no file.
-func (c *configCache) read(checksOrigin bool) (*configDocument, error) {
+func (c *configCache) read() (*configDocument, error) {
 	if c.path == "" {
 		return nil, nil
 	}
@@ -67,7 +64,7 @@ func (c *configCache) read(checksOrigin bool) (*configDocument, error) {
 	case !slices.Equal(saved.Layers, c.layers):
 		return nil, errors.New("it belongs to other layers")
 	}
-	if err := cacheorigin.Check(saved.Endpoints, c.endpoints); err != nil && checksOrigin {
+	if err := cacheorigin.Check(saved.Endpoints, c.endpoints); err != nil {
 		return nil, err
 	}
 	return &saved.configDocument, nil

@@ -15,7 +15,7 @@ import (
 )
 
 // If this fails, a program can't bind a duration, a password of digits or a flat key, or waits
-// for 30 ns without a word.
+// for 30 ns.
 func TestConvert(t *testing.T) {
 	type settings struct {
 		Timeout, Retry time.Duration
@@ -30,34 +30,25 @@ func TestConvert(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 		}
-		follow := func(convert bool, warnings chan error) *client.LiveConfig[settings] {
-			config, err := client.FollowConfig(t.Context(), c.Connect(client.Config{}), client.ConfigOptions[settings]{
-				Layers: []string{"web/"}, Convert: convert, OnError: func(err error) { warnings <- err },
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(config.Close)
-			return config
+		put("timeout", "1m")
+		config, err := client.FollowConfig(t.Context(), c.Connect(client.Config{}), client.ConfigOptions[settings]{
+			Layers: []string{"web/"}, OnError: func(error) {},
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
-		put("timeout", "30")
-		plainWarnings, warnings := make(chan error, 10), make(chan error, 10)
-		plain, converted := follow(false, plainWarnings), follow(true, warnings)
+		defer config.Close()
 		put("db.host", "h")
-		for _, got := range []chan error{plainWarnings, warnings} {
-			if len(got) != 1 || !strings.Contains((<-got).Error(), "Timeout is a duration without a unit") {
-				t.Error("want one warning about Timeout")
-			}
-		}
 		put("retry", "30s")
 		put("PASSWORD", "123456")
-		if got := *plain.Current(); got != (settings{Timeout: 30}) || plain.Err() == nil {
-			t.Errorf("without Convert, got %+v and %v", got, plain.Err())
-		}
-		want := settings{Timeout: 30, Retry: 30 * time.Second, Password: "123456"}
+		put("timeout", "30")
+		want := settings{Timeout: time.Minute, Retry: 30 * time.Second, Password: "123456"}
 		want.DB.Host = "h"
-		if got := *converted.Current(); got != want {
-			t.Errorf("got %+v and %v, want %+v", got, converted.Err(), want)
+		if got := *config.Current(); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+		if err := config.Err(); err == nil || !strings.Contains(err.Error(), "Timeout is a duration without a unit") {
+			t.Errorf("got %v, want a refusal of Timeout", err)
 		}
 	})
 }
@@ -82,7 +73,7 @@ func TestConvertLayers(t *testing.T) {
 		}
 		var changes atomic.Int64
 		options := client.ConfigOptions[settings]{
-			Layers: []string{"defaults/", "prod/", "site/", "empty/"}, Optional: []string{"site/", "empty/"}, Convert: true,
+			Layers: []string{"defaults/", "prod/", "site/", "empty/"}, Optional: []string{"site/", "empty/"},
 			Cache:    filepath.Join(t.TempDir(), "cache"),
 			OnError:  func(err error) { t.Errorf("OnError got: %v", err) },
 			OnChange: func(*settings) error { changes.Add(1); return nil },
@@ -126,22 +117,16 @@ func TestConvertLayers(t *testing.T) {
 	}
 }
 
-// If this fails, a tree binds in another way than FollowConfig, or floods the log.
+// If this fails, a tree binds in another way than FollowConfig.
 func TestTreeConvert(t *testing.T) {
-	var logged bytes.Buffer
-	defer log.SetOutput(log.Writer())
-	log.SetOutput(&logged)
 	tree := client.Tree{Keys: map[string]client.TreeKey{"a/timeout": {Value: []byte("30")}, "b/timeout": {Value: []byte("30s")}}}
-	var got struct{ Timeout time.Duration }
-	for range 2 {
-		if err := tree.Decode("a/", &got); err != nil || got.Timeout != 30 {
-			t.Errorf("got %+v, %v", got, err)
+	for name, bind := range map[string]func(string, any) error{"Decode": tree.Decode, "Convert": tree.Convert} {
+		var got struct{ Timeout time.Duration }
+		if err := bind("a/", &got); err == nil {
+			t.Errorf("%s takes 30 for %s", name, got.Timeout)
 		}
-	}
-	if strings.Count(logged.String(), "without a unit") > 1 { // none in a second run of the test
-		t.Errorf("the warning is repeated:\n%s", &logged)
-	}
-	if err := tree.Convert("b/", &got); err != nil || got.Timeout != 30*time.Second {
-		t.Errorf("got %+v, %v", got, err)
+		if err := bind("b/", &got); err != nil || got.Timeout != 30*time.Second {
+			t.Errorf("%s: got %+v, %v", name, got, err)
+		}
 	}
 }

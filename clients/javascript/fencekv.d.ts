@@ -392,7 +392,7 @@ export interface HealthOptions {
   /**
    * Says whether your program works, so that a rollout undoes a change that breaks it. It runs
    * every 5 seconds once you have accepted values, and never overlaps itself. It fails if it
-   * throws, rejects, or returns false or a Response that isn't ok. It also fails after 3 seconds,
+   * throws, rejects, or returns false or a response that isn't ok. It also fails after 3 seconds,
    * and the signal aborts when its result no longer counts. It runs outside any request, so it
    * sees no store of an AsyncLocalStorage.
    *
@@ -444,7 +444,7 @@ export interface ConfigOptions<T = any> extends HealthOptions {
   cache?: string;
   /**
    * Refuses a cache that was written for none of the client's endpoints, such as a copy from
-   * production. By default, that is only a warning.
+   * production. Default: true.
    */
   strictCache?: boolean;
   /** Gets each value after the first. An exception refuses it, and brings back the previous one. */

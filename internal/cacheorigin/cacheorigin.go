@@ -4,6 +4,7 @@ package cacheorigin
 
 import (
 	"fmt"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -21,21 +22,21 @@ func Check(saved, own []string) error {
 	if len(saved) == 0 {
 		return nil
 	}
-	return fmt.Errorf("it was written for %s, but this program uses %s", strings.Join(saved, ","), strings.Join(own, ","))
+	return fmt.Errorf("it was written for %s, but this program uses %s. If that is the same cluster, also list one of the "+
+		"old endpoints for a start", strings.Join(saved, ","), strings.Join(own, ","))
 }
 
-// FindFlaw returns a warning about a flaw of the cache at path, or nil. read tries to read the cache. strict is the
-// value of the option that refuses a cache for other endpoints, and option is its name.
-func FindFlaw(path string, strict bool, option string, read func(checksOrigin bool) error) error {
-	foreign := read(true)
-	if foreign == nil {
+// FindFlaw returns a warning if there is a cache at path, and read can't read it.
+func FindFlaw(path string, read func() error) error {
+	info, err := os.Stat(path)
+	exists := err == nil && info.Mode().IsRegular() && info.Size() > 0
+	if !exists {
 		return nil
 	}
-	if err := read(strict); err != nil {
+	if err := read(); err != nil {
 		return fmt.Errorf("the cache %s is not fit for an outage, because the program can't start from it: %w", path, err)
 	}
-	return fmt.Errorf("the cache %s may be from another cluster: %w. If the cluster gives no usable values, "+
-		"the program starts from this cache anyway. To refuse it, use %s", path, foreign, option)
+	return nil
 }
 
 // address is the same for all spellings of an endpoint. It has no scheme, because a cluster may begin to use TLS.

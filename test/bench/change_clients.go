@@ -23,7 +23,6 @@ type follower struct {
 
 var followers = []follower{
 	{"Go", 50, func(b clientBuild) []string { return []string{b.dir + "/follower"} }},
-	{"Go with Convert", 50, func(b clientBuild) []string { return []string{b.dir + "/follower", "-convert"} }},
 	{"Python", 50, func(b clientBuild) []string {
 		return []string{"env", "PYTHONPATH=" + b.source + "/clients/python/src", "python3", "-B", "follower/follower.py"}
 	}},

@@ -28,8 +28,8 @@ var life = []struct {
 	{"stop", (*lifeStory).stops},
 	{"start without the right rollout", (*lifeStory).saysThatItIsUnseen},
 	{"start during an outage", (*lifeStory).startsFromCache},
-	{"start from production's cache", (*lifeStory).warnsOfForeignCache},
 	{"refuse production's cache", (*lifeStory).refusesForeignCache},
+	{"accept production's cache on request", (*lifeStory).acceptsForeignCache},
 	{"replace production's cache", (*lifeStory).replacesForeignCache},
 }
 
@@ -48,7 +48,7 @@ func TestLife(t *testing.T) {
 	for name, chooseProgram := range columns {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := &lifeStory{configService: newConfigService(t, production), local: local}
+			s := &lifeStory{configService: newConfigService(t, production), local: local, isAlwaysStrict: name == "Go"}
 			chooseProgram(s)
 			for _, row := range life {
 				t.Log(row.name)
@@ -63,10 +63,11 @@ func TestLife(t *testing.T) {
 
 type lifeStory struct {
 	*configService
-	local    *harness.Node // has none of the service's keys
-	isExec   bool
-	stopCode int // the exit code after SIGTERM
-	p        *consumer
+	local          *harness.Node // has none of the service's keys
+	isExec         bool
+	isAlwaysStrict bool
+	stopCode       int // the exit code after SIGTERM
+	p              *consumer
 }
 
 func (s *lifeStory) useExec() {
@@ -110,7 +111,7 @@ func (s *lifeStory) stops() {
 	s.terminate("production")
 	harness.Await(s.t, "the report ends", func() bool { return s.report(s.p) == nil })
 	s.hasLogged("is not fit for an outage")
-	if !s.isExec { // exec accepts any mode, and only minds the contents
+	if !s.isExec { // exec narrows any mode, and only minds the contents
 		s.hasLogged("fsGroupChangePolicy: OnRootMismatch")
 	}
 }
@@ -136,21 +137,9 @@ func (s *lifeStory) startsFromCache() {
 	s.terminate("production")
 }
 
-func (s *lifeStory) warnsOfForeignCache() {
+func (s *lifeStory) refusesForeignCache() {
 	s.node = s.local
 	s.env = append(s.env, "FENCEKV_ADDR="+s.local.URL, "FENCEKV_AUTH_TOKEN=")
-	before := s.readCache()
-	s.p = s.startWith("production", "STRICT=")
-	harness.Await(s.t, "a report", func() bool { return s.report(s.p) != nil })
-	s.terminate("production")
-	s.hasNamedBothClusters()
-	s.hasLogged("starts from this cache anyway. To refuse it, use ")
-	if after := s.readCache(); after != before {
-		s.t.Errorf("the cache has changed from %s to %s", before, after)
-	}
-}
-
-func (s *lifeStory) refusesForeignCache() {
 	s.p = s.start()
 	if s.isExec {
 		s.awaitExit(125)
@@ -159,6 +148,19 @@ func (s *lifeStory) refusesForeignCache() {
 		s.awaitExit(1)
 	}
 	s.hasNamedBothClusters()
+}
+
+func (s *lifeStory) acceptsForeignCache() {
+	if s.isAlwaysStrict {
+		return
+	}
+	before := s.readCache()
+	s.p = s.startWith("production", "ANY_CACHE=1")
+	harness.Await(s.t, "a report", func() bool { return s.report(s.p) != nil })
+	s.terminate("production")
+	if after := s.readCache(); after != before {
+		s.t.Errorf("the cache has changed from %s to %s", before, after)
+	}
 }
 
 func (s *lifeStory) replacesForeignCache() {
@@ -237,7 +239,7 @@ func init() {
 func execProgram(t *testing.T, env []string) *exec.Cmd {
 	const prefixes = `for layer in $(echo "$LAYERS" | tr , ' '); do set -- "$@" --prefix "$layer"; done`
 	const run = `exec "$0" exec --watch --wait 0s --healthy-after 1ms --kill-after 1h --name "$NAME" \
-		--cache "$CACHE" ${STRICT:+--strict-cache} --timeout "$TIMEOUT_MS"ms "$@" -- "$COMMAND" ` + asExecCommand
+		--cache "$CACHE" ${ANY_CACHE:+--strict-cache=false} --timeout "$TIMEOUT_MS"ms "$@" -- "$COMMAND" ` + asExecCommand
 	cmd := process(t, "sh", "-c", prefixes+"\n"+run, os.Getenv(harness.BinaryVariable))
 	cmd.Env = slices.Concat(withoutSettings(), env, []string{"COMMAND=" + os.Args[0]})
 	return cmd

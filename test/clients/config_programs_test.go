@@ -83,7 +83,7 @@ func startGoConsumer(crash chan<- struct{}) (*client.LiveConfig[goSettings], err
 	verdicts := bufio.NewScanner(os.Stdin)
 	return client.FollowConfig(context.Background(), c, client.ConfigOptions[goSettings]{
 		Layers: listIn("LAYERS"), Optional: listIn("OPTIONAL"), Name: os.Getenv("NAME"), Cache: os.Getenv("CACHE"),
-		RetryCheckFor: retry, StrictCache: os.Getenv("STRICT") != "",
+		RetryCheckFor: retry,
 		Check: func(s *goSettings) error {
 			fmt.Println("check", s)
 			verdicts.Scan()

@@ -56,7 +56,7 @@ func newConfigService(t *testing.T, node *harness.Node) *configService {
 	}))
 	s.env = []string{
 		"FENCEKV_ADDR=" + s.gate.proxies[0].URL, "FENCEKV_AUTH_TOKEN=" + secret.Text, "TIMEOUT_MS=30000", "RETRY_MS=0",
-		"CACHE=" + s.cache, "STRICT=1", "FORK=",
+		"CACHE=" + s.cache, "ANY_CACHE=", "FORK=",
 		fmt.Sprintf("LAYERS=%sdefaults/,%[1]sweb/,%[1]slocal/", s.root), "OPTIONAL=" + s.root + "local/",
 	}
 	s.put("defaults/db/id", largeID)

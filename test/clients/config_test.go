@@ -16,7 +16,7 @@ import (
 )
 
 // configPrograms follow a configuration. Their environment has LAYERS and OPTIONAL with commas, CACHE, NAME,
-// RETRY_MS and TIMEOUT_MS. STRICT makes the cache strict. With FORK, they wait for a child process before they have
+// RETRY_MS and TIMEOUT_MS. ANY_CACHE switches the strict cache off. With FORK, they wait for a child process before they have
 // started. They print these lines, where V is the fields mode and db.id of a document:
 //
 //	check V      and read a verdict, as a [consumer] does. With "crash", they die after "change"

@@ -76,7 +76,7 @@ func TestBootGaps(t *testing.T) {
 		"OTHER_URL="+other+"?user=app", "READER_URL="+other+"?user=other")
 }
 
-// If this fails, a job that saves in a stage after its task commits a late row, despite strict-fencing.
+// If this fails, a job that saves in a stage after its task commits a late row.
 func TestBootStages(t *testing.T) {
 	s := newBootStage(t, 1)
 	s.runCases("Stages", "FIRST_URL="+s.addSharedNotes())

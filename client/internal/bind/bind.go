@@ -15,15 +15,6 @@ import (
 	"time"
 )
 
-// Options say how to decode a document.
-type Options struct {
-	// Convert also binds what encoding/json refuses or leaves out, and lets a later layer win in any
-	// spelling. Everything else keeps its value.
-	Convert bool
-	// Spans say which layers the keys come from. They may be empty.
-	Spans Spans
-}
-
 // Warning is about a value that probably doesn't mean what its author thinks. It names only fields
 // of the type, because values and the keys of maps may be passwords.
 type Warning struct {
@@ -31,10 +22,13 @@ type Warning struct {
 	LogOnly bool // it must not reach OnError, where a program may exit
 }
 
-// Decode decodes valid JSON as encoding/json does, with a json.Number for a number in an interface.
-func Decode(document []byte, into any, o Options) (warnings []Warning, err error) {
+// Decode decodes valid JSON, with a json.Number for a number in an interface. It also binds what encoding/json
+// refuses or leaves out, and lets a later layer win in any spelling. spans may be empty.
+func Decode(document []byte, into any, spans Spans) (warnings []Warning, err error) {
 	if t := reflect.TypeOf(into); t != nil {
-		document, warnings = Fit(document, t, o)
+		if document, warnings, err = Fit(document, t, spans); err != nil {
+			return nil, err
+		}
 	}
 	decoder := json.NewDecoder(bytes.NewReader(document))
 	decoder.UseNumber()
@@ -57,22 +51,23 @@ func withoutValue(err error) error {
 }
 
 // Fit returns the JSON that Decode gives to encoding/json. It calls no method of t.
-func Fit(document []byte, t reflect.Type, o Options) ([]byte, []Warning) {
-	f := fitter{convert: o.Convert, spans: o.Spans, warnings: map[Warning]bool{}}
+func Fit(document []byte, t reflect.Type, spans Spans) ([]byte, []Warning, error) {
+	f := fitter{spans: spans, warnings: map[Warning]bool{}}
 	top := &node{value: document, span: f.spans["/"]}
 	f.fit([]*node{top}, t, "")
-	if o.Convert {
-		document = top.appendJSON(make([]byte, 0, len(document)))
+	if f.refusal != nil {
+		return nil, nil, f.refusal
 	}
-	return document, slices.SortedFunc(maps.Keys(f.warnings), func(a, b Warning) int { return cmp.Compare(a.Text, b.Text) })
+	warnings := slices.SortedFunc(maps.Keys(f.warnings), func(a, b Warning) int { return cmp.Compare(a.Text, b.Text) })
+	return top.appendJSON(make([]byte, 0, len(document))), warnings, nil
 }
 
 // fitter walks a document and a type together. It leaves a value that can't fit as it is, so that
 // encoding/json reports it.
 type fitter struct {
-	convert  bool
 	spans    Spans
 	warnings map[Warning]bool
+	refusal  error // of the first value that encoding/json would misread
 }
 
 // filled is a field or an entry for which the document has a value.
@@ -99,7 +94,6 @@ func (f *fitter) fit(spellings []*node, t reflect.Type, path string) filled {
 	members, layers := membersOf(t), spanOf(spellings)
 	result := filled{id: spellings[0].id, layer: layers.last}
 	switch {
-	case !f.convert && isQuietMap(spellings, members): // the benchmark "change" needs this
 	case members.isSection():
 		result.members = f.fitSections(spellings, members, path)
 	case members.isOpaque && layers.isMixed():
@@ -110,15 +104,6 @@ func (f *fitter) fit(spellings []*node, t reflect.Type, path string) filled {
 		}
 	}
 	return result
-}
-
-// isQuietMap reports whether a field is a map whose entries can't cause a warning, whatever they are.
-func isQuietMap(spellings []*node, members *members) bool {
-	if members.entry == nil || len(spellings) > 1 || spellings[0].isMixed() {
-		return false
-	}
-	entry := withoutPointers(members.entry)
-	return !membersOf(entry).isSection() && !isList(entry) && entry != reflect.TypeFor[time.Duration]()
 }
 
 func (f *fitter) fitValue(value json.RawMessage, t reflect.Type, members *members, path string) json.RawMessage {
@@ -143,9 +128,7 @@ func (f *fitter) fitSections(spellings []*node, members *members, path string) f
 			continue
 		}
 		sections = append(sections, section)
-		if f.convert {
-			f.nestFlatKeys(section, members, path)
-		}
+		f.nestFlatKeys(section, members, path)
 		used = slices.Grow(used, len(section.keys))
 		for _, key := range section.keys {
 			if id, ok := members.id(key.name); ok {

@@ -42,17 +42,16 @@ type settings struct {
 	Skipped  time.Duration `json:"-"`
 }
 
-// If this fails, a value from a file doesn't reach its field, or Convert changes one that binds without it.
+// If this fails, a value from a file doesn't reach its field, or one changes that encoding/json binds.
 func TestDecode(t *testing.T) {
 	for _, c := range []struct {
 		document string
-		plain    string // what happens without convert: same, refused or lost
+		plain    string // what happens with encoding/json alone: same, refused or lost
 		want     settings
 		warns    string
 	}{
-		{`{"timeout":30}`, "same", settings{Timeout: 30}, "Timeout is a duration without a unit"},
 		{`{"timeout":0,"skipped":5,"db":null,"pauses":null,"password":null}`, "same", settings{}, ""},
-		{`{"limits":{"a.b":1,"hunter2":2}}`, "same", settings{Limits: map[string]time.Duration{"a.b": 1, "hunter2": 2}}, "Limits.* is"},
+		{`{"limits":{"a.b":0}}`, "same", settings{Limits: map[string]time.Duration{"a.b": 0}}, ""},
 		{`{"quoted":"7","raw":{"b":"<","a":1.0},"any":1.10}`, "same", settings{Quoted: 7, Raw: []byte(`{"b":"<","a":1.0}`), Any: json.Number("1.10")}, ""},
 		{`{"DB_NAME":"n","db_replica_other":1}`, "same", settings{DBName: "n"}, ""},
 		{`{"retry":"30s","pauses":["1m"]}`, "refused", settings{common: common{30 * time.Second}, Pauses: []*time.Duration{new(time.Minute)}}, ""},
@@ -66,11 +65,10 @@ func TestDecode(t *testing.T) {
 		{`{"DB_HOST":"flat","db":{"host":"h"}}`, "same", settings{DB: database{Host: "h"}}, "DB has a key in two spellings"},
 		{`{"DB":{"HOST":"a"},"db":{"host":"h"}}`, "same", settings{DB: database{Host: "h"}}, "DB.Host has a key in two spellings"},
 		{`{"PORT":1,"port":1}`, "same", settings{Port: 1}, ""},
-		{`{"timeout": 30, "port": 1, "time\u006fut": 0}`, "same", settings{Port: 1}, ""},
+		{`{"timeout": 30000000000, "port": 1, "time\u006fut": 0}`, "same", settings{Port: 1}, ""},
 		{`{"limits":{"\"\n":0},"paſſword":1}`, "refused", settings{Limits: map[string]time.Duration{"\"\n": 0}, Password: "1"}, ""},
 		{`{"timeout":30000000000,"retry":-1}`, "same", settings{common: common{-1}, Timeout: 30 * time.Second}, ""},
 		{`{"timeout":1000000,"retry":1500000}`, "same", settings{common: common{1500000}, Timeout: time.Millisecond}, ""},
-		{`{"timeout":86400000}`, "same", settings{Timeout: 86400000}, "Timeout is a duration without a unit"},
 		{`{"key":"YQ=="}`, "same", settings{Key: []byte("a")}, ""},
 		{`{"DEBUG":"True","HOSTS":"a, b,"}`, "refused", settings{Debug: true, Hosts: []string{"a", "b"}}, ""},
 		{`{"DEBUG":1,"HOSTS":1.10,"PORTS":"80,443"}`, "refused", settings{Debug: true, Hosts: []string{"1.10"}, Ports: [2]int{80, 443}}, ""},
@@ -79,7 +77,7 @@ func TestDecode(t *testing.T) {
 		{`{"HOSTS":"[::1]:1,[::1]:2"}`, "refused", settings{Hosts: []string{"[::1]:1", "[::1]:2"}}, ""},
 	} {
 		var got, plain settings
-		warnings, err := Decode([]byte(c.document), &got, Options{Convert: true})
+		warnings, err := Decode([]byte(c.document), &got, nil)
 		if err != nil || !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: got %+v, %v, want %+v", c.document, got, err, c.want)
 		}
@@ -87,13 +85,15 @@ func TestDecode(t *testing.T) {
 			t.Errorf("%s: got the warnings %v, want %q", c.document, warnings, c.warns)
 		}
 		result := "lost"
-		if _, err := Decode([]byte(c.document), &plain, Options{}); err != nil {
+		decoder := json.NewDecoder(strings.NewReader(c.document))
+		decoder.UseNumber()
+		if err := decoder.Decode(&plain); err != nil {
 			result = "refused"
 		} else if reflect.DeepEqual(plain, c.want) {
 			result = "same"
 		}
 		if result != c.plain {
-			t.Errorf("%s: without convert it is %s, want %s", c.document, result, c.plain)
+			t.Errorf("%s: with encoding/json it is %s, want %s", c.document, result, c.plain)
 		}
 	}
 }
@@ -101,12 +101,13 @@ func TestDecode(t *testing.T) {
 // If this fails, Convert lets a mistake through, and a rollout doesn't stop it.
 func TestConvertRefuses(t *testing.T) {
 	for _, document := range []string{
+		`{"timeout":30}`, `{"timeout":86400000}`,
 		`{"timeout":"30"}`, `{"timeout":"soon"}`, `{"timeout":1.5}`, `{"port":"null"}`, `{"port":""}`, `{"port":"1,\"debug\":true"}`,
 		`{"debug":2}`, `{"debug":""}`, `{"debug":"maybe"}`, `{"ports":"1,2,3"}`, `{"ports":"1,x"}`, `{"pauses":30}`, `{"key":"1,2"}`,
 		`{"hosts":"['a','b']"}`, `{"hosts":"'a,b',c"}`, `{"matrix":"1,2"}`,
 		`{"password":[1]}`, `{"db":1,"db.host":"h"}`, `{"address":1}`, `{"shards":{"a":1}}`,
 	} {
-		if _, err := Decode([]byte(document), new(settings), Options{Convert: true}); err == nil {
+		if _, err := Decode([]byte(document), new(settings), nil); err == nil {
 			t.Errorf("%s is accepted", document)
 		}
 	}
@@ -120,7 +121,7 @@ func textsOf(warnings []Warning) (all string) {
 }
 
 // layered returns the document of layers, each of which has words such as db/host="h".
-func layered(layers ...string) ([]byte, Options) {
+func layered(layers ...string) ([]byte, Spans) {
 	top, indexes := map[string]any{}, map[string]int{}
 	for i, layer := range layers {
 		for word := range strings.FieldsSeq(layer) {
@@ -136,7 +137,7 @@ func layered(layers ...string) ([]byte, Options) {
 			section[names[len(names)-1]] = json.RawMessage(value)
 		}
 	}
-	return encode(top), Options{Convert: true, Spans: SpansOf(indexes)}
+	return encode(top), SpansOf(indexes)
 }
 
 // If this fails, production runs with a default, or an override erases the keys beside it.
@@ -145,7 +146,7 @@ func TestLaterLayerWins(t *testing.T) {
 		t.Helper()
 		var got, wanted settings
 		plain, _ := layered(want)
-		if _, err := Decode(plain, &wanted, Options{}); err != nil {
+		if _, err := Decode(plain, &wanted, nil); err != nil {
 			t.Fatal(err)
 		}
 		document, o := layered(layers...)
@@ -190,27 +191,23 @@ func TestWarningsOfLostKeys(t *testing.T) {
 	}
 	for _, c := range []struct {
 		layers, field, advice string
-		plain                 bool
 	}{
-		{`pool_size=1`, "PoolSize", `json:"pool_size"`, true},
-		{`pool-size=1`, "PoolSize", `json:"pool-size"`, false},
-		{`DATABASE_URL="hunter2"`, "DSN", `json:"database_url"`, false},
-		{`DB_MAX_CONNS=1`, "DB.MaxConns", `json:"max_conns"`, false},
-		{`READ_CACHE_MAX_CONNS=1`, "ReadCache", `json:"read_cache"`, false},
-		{`tenants/hunter2/max_conns=1 tenants/b/maxconns=1`, "Tenants.*.MaxConns", `json:"max_conns"`, false},
-		{`TENANTS_hunter2_MAX_CONNS=1`, "Tenants.*.MaxConns", `json:"max_conns"`, false},
-		{`pools=[{"max_conns":1},{"max_conns":2}]`, "Pools[].MaxConns", `json:"max_conns"`, false},
-		{`shared/retry="1s"`, "common", `json:"shared"`, false},
-		{`listen=":80"`, "Server", "Embed", false},
-		{`logLevel="a" | LOG_LEVEL="b"`, "LogLevel", "Spell it logLevel", false},
-		{`tenants/hunter2/maxconns=1 | TENANTS/HUNTER2/MAXCONNS=2`, "Tenants", "only in case", false},
-		{`dsn="a" DSN="b"`, "DSN", "two spellings", false},
-		{`dsn="a" | DSN="b"`, "DSN", "Use Convert", true},
-		{`db.maxconns=1`, "DB.MaxConns", "Use Convert", true},
-		{`poolsize=1 pool_size=2 DB/MAXCONNS=1 db/max_conns=1 not_read=1 other=1 READ_CACHE=1 READ_CACHE_URL=1`, "", "", false},
+		{`pool_size=1`, "PoolSize", `json:"pool_size"`},
+		{`pool-size=1`, "PoolSize", `json:"pool-size"`},
+		{`DATABASE_URL="hunter2"`, "DSN", `json:"database_url"`},
+		{`DB_MAX_CONNS=1`, "DB.MaxConns", `json:"max_conns"`},
+		{`READ_CACHE_MAX_CONNS=1`, "ReadCache", `json:"read_cache"`},
+		{`tenants/hunter2/max_conns=1 tenants/b/maxconns=1`, "Tenants.*.MaxConns", `json:"max_conns"`},
+		{`TENANTS_hunter2_MAX_CONNS=1`, "Tenants.*.MaxConns", `json:"max_conns"`},
+		{`pools=[{"max_conns":1},{"max_conns":2}]`, "Pools[].MaxConns", `json:"max_conns"`},
+		{`shared/retry="1s"`, "common", `json:"shared"`},
+		{`listen=":80"`, "Server", "Embed"},
+		{`logLevel="a" | LOG_LEVEL="b"`, "LogLevel", "Spell it logLevel"},
+		{`tenants/hunter2/maxconns=1 | TENANTS/HUNTER2/MAXCONNS=2`, "Tenants", "only in case"},
+		{`dsn="a" DSN="b"`, "DSN", "two spellings"},
+		{`poolsize=1 pool_size=2 DB/MAXCONNS=1 db/max_conns=1 not_read=1 other=1 READ_CACHE=1 READ_CACHE_URL=1`, "", ""},
 	} {
 		document, o := layered(strings.Split(c.layers, "|")...)
-		o.Convert = !c.plain
 		warnings, err := Decode(document, new(service), o)
 		if err != nil || len(warnings) != min(len(c.field), 1) {
 			t.Errorf("%s: got %v, %v", c.layers, warnings, err)
@@ -226,21 +223,20 @@ func TestWarningsOfLostKeys(t *testing.T) {
 	}
 }
 
-// If this fails, a doubtful value in a map gets a warning only with Convert.
-func TestWarningsInMaps(t *testing.T) {
+// If this fails, a program waits for 30 ns, or the refusal shows a name that may be a secret.
+func TestDurationsInMapsNeedUnits(t *testing.T) {
 	type service struct {
-		Texts  map[string]string
 		Limits map[string]*time.Duration
 		Pauses map[string][]time.Duration
 		Shards map[string]database
 	}
-	for _, layers := range []string{
-		`limits/a=30`, `pauses/a=[30]`, `shards/a/max_idle=30`, `texts/a="x" TEXTS/a="y"`, `texts/a="x" | texts/A="y"`,
+	for key, field := range map[string]string{
+		`limits/hunter2=30`: "Limits.*", `pauses/hunter2=[30]`: "Pauses.*[]", `shards/hunter2/max_idle=30`: "Shards.*.max_idle",
 	} {
-		document, o := layered(strings.Split(layers, "|")...)
-		o.Convert = false
-		if warnings, err := Decode(document, new(service), o); err != nil || len(warnings) != 1 {
-			t.Errorf("%s: got %v, %v, want one warning", layers, warnings, err)
+		document, spans := layered(key)
+		_, err := Decode(document, new(service), spans)
+		if want := field + " is a duration without a unit. Write one, as in 30s"; fmt.Sprint(err) != want {
+			t.Errorf("%s: got %v, want %s", key, err, want)
 		}
 	}
 }

@@ -78,7 +78,7 @@ func (f *fitter) choose(spellings []*node, m member, path string) []*node {
 	if len(spellings) == 1 {
 		return spellings
 	}
-	if f.convert && spanOf(spellings).isMixed() {
+	if spanOf(spellings).isMixed() {
 		spellings = dropOverridden(spellings)
 		if spanOf(spellings).isMixed() {
 			return yieldingFirst(spellings)
@@ -92,11 +92,7 @@ func (f *fitter) choose(spellings []*node, m member, path string) []*node {
 	}
 	areMerged := !m.isEntry && membersOf(m.t).isSection() && winner.isSection()
 	differs := func(n *node) bool { return n != winner && !bytes.Equal(n.appendJSON(nil), winner.appendJSON(nil)) }
-	switch layers := spanOf(spellings); {
-	case areMerged, !slices.ContainsFunc(spellings, differs):
-	case winner.last < layers.last:
-		f.log("%s keeps the value of an earlier layer, because a later one spells its key differently. Use Convert", join(path, m.name))
-	case !layers.isMixed():
+	if !areMerged && slices.ContainsFunc(spellings, differs) {
 		f.log("%s has a key in two spellings, and one is ignored. Use one spelling", join(path, m.name))
 	}
 	return spellings

@@ -97,10 +97,7 @@ func adviceFor(m member, name string, value *filled, path string) string {
 	if name == strings.ToUpper(name) {
 		name = strings.ToLower(name)
 	}
-	switch {
-	case !m.isEmbedded && strings.EqualFold(name, m.name):
-		return fmt.Sprintf("%s ignores a flat key that names it. Use Convert", field)
-	case value != nil:
+	if value != nil {
 		return fmt.Sprintf("%s ignores the key %s. Spell it %s, or use it everywhere and give the field the tag `json:%q`", field, name, m.name, name)
 	}
 	return fmt.Sprintf("%s is not set, but an unused key resembles it. Give the field the tag `json:%q`", field, name)

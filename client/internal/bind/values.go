@@ -2,8 +2,10 @@ package bind
 
 import (
 	"bytes"
+	"cmp"
 	"encoding"
 	"encoding/json"
+	"fmt"
 	"reflect"
 	"strconv"
 	"strings"
@@ -14,11 +16,7 @@ import (
 
 func (f *fitter) fitDuration(value json.RawMessage, path string) json.RawMessage {
 	if number, err := strconv.ParseInt(string(value), 10, 64); err == nil && meansOtherUnit(time.Duration(number)) {
-		advice := "Write a unit, as in 30s"
-		if !f.convert {
-			advice += ", and use Convert"
-		}
-		f.warn("%s is a duration without a unit, so it counts nanoseconds. %s", path, advice)
+		f.refusal = cmp.Or(f.refusal, fmt.Errorf("%s is a duration without a unit. Write one, as in 30s", path))
 	}
 	text, _ := rawjson.Text(value) // anything else leaves it empty
 	duration, err := time.ParseDuration(string(text))

@@ -8,8 +8,6 @@ const CACHE_FORMAT = 1;
 const MAX_CACHE_SIZE = 64 * 2 ** 20; // as for a response
 const HOST_AND_PORT = /^https?:\/\/(.+?)\.?(?::80|:443|(:\d+))?\/?$/;
 
-class OtherEndpointsError extends Error {}
-
 // Holds a response of the store as text, so that no number is rounded. It may contain secrets, and
 // decides what the program runs. So nobody else may read or write it.
 export class CacheFile {
@@ -36,15 +34,11 @@ export class CacheFile {
   async findFlaw(strict) {
     const info = await this.#fs.promises.stat(this.#path).catch(() => undefined);
     try {
-      if (info?.isFile() && info.size > 0) this.#check(await this.#read(), true);
+      if (info?.isFile() && info.size > 0) this.#check(await this.#read(), strict);
       return undefined;
     } catch (/** @type {any} */ cause) {
-      const message = cause instanceof OtherEndpointsError && !strict
-        ? `The cache ${this.#path} may be from another cluster: ${cause.message}. If the cluster ` +
-          "gives no usable values, the program starts from this cache anyway. " +
-          "To refuse it, use strictCache: true"
-        : `The cache ${this.#path} is not fit for an outage, because the program can't ` +
-          `start from it: ${cause.message}`;
+      const message = `The cache ${this.#path} is not fit for an outage, because the program ` +
+        `can't start from it: ${cause.message}`;
       return new Error(message, { cause });
     }
   }
@@ -114,8 +108,8 @@ export class CacheFile {
   #checkOrigin(saved) {
     const own = this.#endpoints.map(cachedAddress);
     if (saved.length > 0 && !saved.some((endpoint) => own.includes(cachedAddress(endpoint)))) {
-      throw new OtherEndpointsError(
-        `it was written for ${saved}, but this program uses ${this.#endpoints}`);
+      throw new Error(`it was written for ${saved}, but this program uses ${this.#endpoints}. ` +
+        "If that is the same cluster, also list one of the old endpoints for a start");
     }
   }
 

@@ -261,7 +261,7 @@ export class Config {
 /** @param {string[]} layers @param {any} options */
 function checked(layers, options) {
   const { optional = [], name, cache, check, onChange, onError, signal, ...more } = options;
-  const { retryCheckForMs = 0, strictCache = false, health, healthyWithinMs, ...unknown } = more;
+  const { retryCheckForMs = 0, strictCache = true, health, healthyWithinMs, ...unknown } = more;
   checkNoOptions(unknown);
   if (typeof retryCheckForMs !== "number" || !(retryCheckForMs >= 0)) {
     throw invalid("retryCheckForMs is no time.\nPass milliseconds, such as 30_000.");

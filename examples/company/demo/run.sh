@@ -20,10 +20,10 @@ instance() {
     web) exec python3 "$services/web.py" "$env" "$name" ;;
     api) exec node "$services/api.mjs" "$env" "$name" ;;
     worker)
-      # The short times are for the demo. Leave them out, and give a real service a --check.
+      # The short times are for the demo. Leave them out for a real service.
       # Its --health is usually a URL. A command gets the service's variables.
       # shellcheck disable=SC2016 # the check expands $THREADS
-      exec fencekv exec --watch --name "$name" --cache "$name.json" --strict-cache \
+      exec fencekv exec --watch --name "$name" --cache "$name.json" \
         --wait 0s --healthy-after 1s --health 'test "$THREADS" -gt 0' \
         --prefix "cfg/$env/defaults/" --prefix "cfg/$env/worker/" --prefix "secrets/$env/worker/" \
         -- "$services/worker.sh"

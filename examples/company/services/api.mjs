@@ -32,7 +32,7 @@ const [env, name] = process.argv.slice(2);
 const kv = Client.fromEnv();
 const layers = [`cfg/${env}/defaults/`, `cfg/${env}/api/`, `secrets/${env}/api/`];
 const config = await kv.config(layers, {
-  name, check, health, onChange: show, cache: `${name}.json`, strictCache: true,
+  name, check, health, onChange: show, cache: `${name}.json`,
 });
 process.on("SIGTERM", () => config.close()); // so that a stop doesn't count as a crash
 show(config.current); // a real service reads config.current once for each request

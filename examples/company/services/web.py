@@ -48,7 +48,7 @@ def main(env: str, name: str) -> None:
     layers = [f"cfg/{env}/defaults/", f"cfg/{env}/web/", f"secrets/{env}/web/"]
     with kv.config(
         layers, name=name, check=check, retry_check_for=5, on_change=show, health=health,
-        cache=f"{name}.json", strict_cache=True,
+        cache=f"{name}.json",
     ) as config:
         show(config.current)
         while True:  # a real service reads config.current once for each request

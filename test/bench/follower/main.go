@@ -22,15 +22,12 @@ type service struct {
 }
 
 func main() {
-	convert := flag.Bool("convert", false, "set the option Convert")
 	flag.Parse()
 	c, err := client.New(client.Config{Endpoints: []string{flag.Arg(0)}})
 	if err != nil {
 		log.Fatal(err)
 	}
-	_, err = client.FollowConfig(context.Background(), c, client.ConfigOptions[settings]{
-		Layers: flag.Args()[1:], Convert: *convert,
-	})
+	_, err = client.FollowConfig(context.Background(), c, client.ConfigOptions[settings]{Layers: flag.Args()[1:]})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -28,7 +28,7 @@ function onChange(document) {
 const kv = Client.fromEnv({ timeoutMs: Number(TIMEOUT_MS) });
 const optional = OPTIONAL.split(",").filter(Boolean);
 const options = { optional, name, cache, check, retryCheckForMs: Number(RETRY_MS), onChange };
-options.strictCache = Boolean(process.env.STRICT);
+if (process.env.ANY_CACHE) options.strictCache = false;
 const config = await kv.config(LAYERS.split(","), options).catch((error) => {
   console.log(`failed ${error.code ?? "other"}`);
   throw error;

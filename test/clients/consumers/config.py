@@ -36,10 +36,10 @@ def follow(kind):
         optional=filter(None, os.environ["OPTIONAL"].split(",")),
         name=os.environ["NAME"],
         cache=os.environ["CACHE"],
-        strict_cache=bool(os.environ["STRICT"]),
         check=check,
         retry_check_for=int(os.environ["RETRY_MS"]) / 1000,
         on_change=on_change,
+        **({"strict_cache": False} if os.environ["ANY_CACHE"] else {}),
     )
 
 

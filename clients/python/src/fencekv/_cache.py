@@ -15,10 +15,6 @@ _MAX_SIZE = 64 << 20  # as for a response
 _HOST_AND_PORT = re.compile(r"https?://(.+?)\.?(?::80|:443|(:\d+))?/?")
 
 
-class _OtherEndpoints(OSError):
-    """The cache was written for none of the program's endpoints."""
-
-
 class Cache:
     """Holds a response of the store as text, so that no number is rounded.
 
@@ -37,15 +33,9 @@ class Cache:
         """Return a flaw that the next write would hide until an outage."""
         try:
             if os.path.isfile(self._path) and os.path.getsize(self._path) > 0:
-                self._check(self._read(), checks_origin=True)
+                self._check(self._read())
             return None
         except OSError as error:
-            if isinstance(error, _OtherEndpoints) and not self._strict:
-                return OSError(
-                    f"the cache {self._path} may be from another cluster: {error}. If the cluster "
-                    "gives no usable values, the program starts from this cache anyway. "
-                    "To refuse it, use strict_cache=True"
-                )
             return OSError(
                 f"the cache {self._path} is not fit for an outage, because the program can't "
                 f"start from it: {error}"
@@ -55,7 +45,7 @@ class Cache:
         """Return the response, or None if there is no file. Raise OSError if it is unusable."""
         try:
             text = self._read()
-            self._check(text, checks_origin=self._strict)
+            self._check(text)
             return text
         except FileNotFoundError:
             return None
@@ -83,7 +73,7 @@ class Cache:
                 )
             return file.read()
 
-    def _check(self, text: bytes, checks_origin: bool) -> None:
+    def _check(self, text: bytes) -> None:
         try:
             saved = json.loads(text)
             valid = saved["format"] == _FORMAT and isinstance(saved["document"], dict)
@@ -93,14 +83,15 @@ class Cache:
             raise OSError("it is damaged, or has another format")
         if saved.get("layers") != self._head["layers"]:
             raise OSError("it has the values of other layers")
-        if checks_origin and isinstance(saved.get("endpoints"), list):  # 0.6.0 names none
+        if self._strict and isinstance(saved.get("endpoints"), list):  # 0.6.0 names none
             self._check_origin([str(endpoint) for endpoint in saved["endpoints"]])
 
     def _check_origin(self, saved: list[str]) -> None:
         if saved and set(map(_address, saved)).isdisjoint(map(_address, self._endpoints)):
             own = ",".join(self._endpoints)
-            raise _OtherEndpoints(
-                f"it was written for {','.join(saved)}, but this program uses {own}"
+            raise OSError(
+                f"it was written for {','.join(saved)}, but this program uses {own}. If that is "
+                "the same cluster, also list one of the old endpoints for a start"
             )
 
     def _write(self, text: bytes) -> None:

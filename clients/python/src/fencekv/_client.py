@@ -236,7 +236,7 @@ class Client(Writer):
         optional: str | Iterable[str] = (),
         name: str | None = None,
         cache: File = None,
-        strict_cache: bool = False,
+        strict_cache: bool = True,
         on_change: Callable[[Any], object] | None = None,
         on_error: Callable[[Exception], object] | None = None,
         retry_check_for: float = 0,
@@ -255,7 +255,7 @@ class Client(Writer):
         optional: str | Iterable[str] = (),
         name: str | None = None,
         cache: File = None,
-        strict_cache: bool = False,
+        strict_cache: bool = True,
         on_change: Callable[[_T], object] | None = None,
         on_error: Callable[[Exception], object] | None = None,
         retry_check_for: float = 0,
@@ -273,7 +273,7 @@ class Client(Writer):
         optional: str | Iterable[str] = (),
         name: str | None = None,
         cache: File = None,
-        strict_cache: bool = False,
+        strict_cache: bool = True,
         on_change: Callable[[Any], object] | None = None,
         on_error: Callable[[Exception], object] | None = None,
         retry_check_for: float = 0,
@@ -296,7 +296,7 @@ class Client(Writer):
             name: What rollouts call this consumer. By default the program, host and process.
             cache: A file for the last good document, which only your user can read.
             strict_cache: Refuses a cache that was written for none of the client's endpoints, such
-                as a copy from production. By default, that is only a warning.
+                as a copy from production.
             on_change: Gets each value after the first, in the follower's thread. An exception
                 refuses it, and brings back the previous one.
             on_error: Gets refusals, outages and trouble with the cache, in any thread. By default
@@ -307,11 +307,11 @@ class Client(Writer):
                 unless it can start from the cache.
             parse_float: As for document.
             health: Says whether the program works, so that a rollout undoes a change that breaks
-                it. It runs every 5 s in a new thread, and fails with an exception, with False or
-                after 3 s. Three failures in a row are reported as a refusal, until two checks in a
-                row pass. The first call waits for running imports. Each call gives back what it has
-                taken from Django, peewee and SQLAlchemy's scoped sessions. Config.stopping ends the
-                checks.
+                it. It runs every 5 s in a new thread. It fails with an exception, with False, with
+                a response whose status is 400 or more, or after 3 s. Three failures in a row are
+                reported as a refusal, until two checks in a row pass. The first call waits for
+                running imports. Each call gives back what it has taken from Django, peewee and
+                SQLAlchemy's scoped sessions. Config.stopping ends the checks.
             healthy_within: Seconds for the first pass of health after a start or a new value.
         """
         prefixes, pid = _as_list(layers), os.getpid()

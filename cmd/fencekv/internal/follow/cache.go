@@ -45,16 +45,17 @@ func saveCache(path string, prefixes Layers, endpoints []string, t *client.Tree)
 	if err != nil {
 		return err
 	}
-	return safefile.ReplaceAll(safefile.Content{Path: path, Mode: 0o600, Bytes: text})
+	_ = safefile.MakePrivate(path) // the new file gets this one's mode. If that is another user's, it is narrowed below
+	if err := safefile.ReplaceAll(safefile.Content{Path: path, Mode: 0o600, Bytes: text}); err != nil {
+		return err
+	}
+	return safefile.MakePrivate(path)
 }
 
 // warnOfFlawedCache warns of a flaw that the next write would hide until an outage.
 func (f *ConsumerFlags) warnOfFlawedCache(a *cli.App) {
-	if info, err := os.Stat(f.Cache); err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
-		return
-	}
-	flaw := cacheorigin.FindFlaw(f.Cache, f.strictCache, "--strict-cache", func(checksOrigin bool) error {
-		_, _, err := f.readCache(a, checksOrigin)
+	flaw := cacheorigin.FindFlaw(f.Cache, func() error {
+		_, _, err := f.readCache(a)
 		return err
 	})
 	if flaw != nil {
@@ -65,7 +66,7 @@ func (f *ConsumerFlags) warnOfFlawedCache(a *cli.App) {
 // LoadCache returns the saved tree to use instead of the store's, and when it was saved. Its keys that
 // expire count as missing, so they get time to return when the store does.
 func (f *ConsumerFlags) LoadCache(a *cli.App) (*client.Tree, string, error) {
-	t, at, err := f.readCache(a, f.strictCache)
+	t, at, err := f.readCache(a)
 	if _, namesFile := errors.AsType[*os.PathError](err); namesFile {
 		return nil, "", err
 	}
@@ -80,8 +81,8 @@ func (f *ConsumerFlags) LoadCache(a *cli.App) (*client.Tree, string, error) {
 	return t, at, nil
 }
 
-// readCache returns the tree as it was saved, and when that was.
-func (f *ConsumerFlags) readCache(a *cli.App, checksOrigin bool) (*client.Tree, string, error) {
+// readCache returns the tree as it was saved, and when that was. Afterwards only its owner can read the file.
+func (f *ConsumerFlags) readCache(a *cli.App) (*client.Tree, string, error) {
 	text, err := os.ReadFile(f.Cache)
 	if err != nil {
 		return nil, "", err
@@ -93,8 +94,9 @@ func (f *ConsumerFlags) readCache(a *cli.App, checksOrigin bool) (*client.Tree, 
 	if c.Prefix != strings.Join(f.Prefix, "\n") {
 		return nil, "", fmt.Errorf("it has the values of another prefix, %q", c.Prefix)
 	}
-	if err := cacheorigin.Check(c.Endpoints, a.Flags.Endpoints); err != nil && checksOrigin {
-		return nil, "", err
+	_ = safefile.MakePrivate(f.Cache) // a cache that is read-only, or another user's, is still good for a start
+	if err := cacheorigin.Check(c.Endpoints, a.Flags.Endpoints); err != nil && f.strictCache {
+		return nil, "", fmt.Errorf("%w, or pass --strict-cache=false", err)
 	}
 	t := &client.Tree{Revision: c.Revision, StoreID: c.StoreID, Held: c.Held, Keys: map[string]client.TreeKey{}}
 	for key, v := range c.Keys {

@@ -52,7 +52,7 @@ func (f *ConsumerFlags) Define(cmd *cobra.Command) {
 	flags.StringVar(&f.wait, "wait", "2s:10s", "`MIN:MAX`: react after MIN without a change, or at the latest MAX after the first change")
 	flags.StringVar(&f.Cache, "cache", "", "save the values in `FILE`, and start from it if the current ones can't be read")
 	cli.WarnsIfEmpty(flags, "cache", "a start without the cluster has no saved values")
-	flags.BoolVar(&f.strictCache, "strict-cache", false, "refuse a cache that was written for other endpoints")
+	flags.BoolVar(&f.strictCache, "strict-cache", true, "refuse a cache that was written for other endpoints")
 	flags.IntVar(&f.MaxParallel, "max-parallel", 1, "with --watch, the `number` of instances that may apply a change at the same time; 0 for all")
 	flags.StringVar(&f.name, "name", "", "with --watch, the `name` of this instance in fencekv rollout status (default: program, host and process)")
 	flags.BoolVar(&f.AllowEmpty, "allow-empty", false, "accept that there are no keys under PREFIX/")
@@ -117,7 +117,7 @@ func (f *ConsumerFlags) read(ctx context.Context, a *cli.App, c *cli.Caller) (t,
 	t, err = f.Read(counted, c)
 	done()
 	if err == nil && f.Cache != "" {
-		saved, _, _ = f.readCache(a, f.strictCache) // the store's keys are enough to start
+		saved, _, _ = f.readCache(a) // the store's keys are enough to start
 	}
 	if saved != nil && countMissing(withLeased(t, saved)) > 0 {
 		t, err = f.resume(ctx, a, c, saved)

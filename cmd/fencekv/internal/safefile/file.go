@@ -59,6 +59,22 @@ func New(path string, mode os.FileMode, secret bool, content io.Reader) (*durabl
 	})
 }
 
+// MakePrivate gives a regular file the mode 0600 if anybody but its owner has a right to it.
+func MakePrivate(path string) error {
+	path, err := fileBehind(path)
+	if err != nil {
+		return err
+	}
+	info, err := os.Lstat(path)
+	if err != nil {
+		return err
+	}
+	if !info.Mode().IsRegular() || !platform.OthersMay(info.Mode(), 0o077) {
+		return nil
+	}
+	return os.Chmod(path, 0o600)
+}
+
 // IsPublic reports whether every user of the machine can read a file with this mode.
 func IsPublic(mode os.FileMode) bool { return platform.OthersMay(mode, 0o004) }
 

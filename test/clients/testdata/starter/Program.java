@@ -42,12 +42,15 @@ final class Program {
   private static Service start() {
     String optional = System.getenv("OPTIONAL");
     String layers = System.getenv("LAYERS").replace(optional, "optional:" + optional);
+    if (!System.getenv("ANY_CACHE").isEmpty()) {
+      System.setProperty("fencekv.strict-cache", "false");
+    }
     try {
       return SpringApplication.run(Program.class, "--spring.main.banner-mode=off",
           "--spring.config.import=fencekv:" + layers.replace(',', ';'),
           "--fencekv.consumer=${NAME}", "--fencekv.timeout=${TIMEOUT_MS}ms",
-          "--fencekv.cache-dir=" + Path.of(System.getenv("CACHE")).getParent(),
-          "--fencekv.strict-cache=" + !System.getenv("STRICT").isEmpty()).getBean(Service.class);
+          "--fencekv.cache-dir=" + Path.of(System.getenv("CACHE")).getParent())
+          .getBean(Service.class);
     } catch (IllegalStateException e) {
       System.out.println("failed " + (e.getCause() instanceof RefusedException r ? r.code() : e));
       throw e;

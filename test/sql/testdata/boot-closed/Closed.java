@@ -27,7 +27,7 @@ final class Closed extends Cases {
   private final ApplicationContext app = start(Application.class, "server.port=0",
       "server.address=127.0.0.1", "spring.main.web-application-type=servlet",
       "spring.flyway.baseline-on-migrate=true", "spring.flyway.enabled=" + isPostgres(),
-      "fencekv.fenced-locks=" + LOCK, "fencekv.strict-fencing=true");
+      "fencekv.fenced-locks=" + LOCK);
   private final Gaps.Jobs jobs = app.getBean(Gaps.Jobs.class);
   private final Drafts drafts = app.getBean(Drafts.class);
   private final Executor executor = app.getBean("applicationTaskExecutor", Executor.class);

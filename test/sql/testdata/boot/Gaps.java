@@ -57,7 +57,7 @@ import org.springframework.scheduling.concurrent.ThreadPoolTaskScheduler;
 final class Gaps extends Cases {
   private static final String LOCK = "shedlock/notes";
   private static final String FENCED = "fencekv.fenced-locks=" + LOCK;
-  private static final String STRICT = "fencekv.strict-fencing=true";
+  private static final String LAX = "fencekv.strict-fencing=false";
   private static final ThreadLocal<String> TENANT = ThreadLocal.withInitial(() -> "first");
   private static final AtomicInteger DECORATED = new AtomicInteger();
 
@@ -253,24 +253,24 @@ final class Gaps extends Cases {
   }
 
   public void decoratorOfBootsExecutorLeavesNoGap() throws Exception {
-    try (var app = logged(Decorated.class, FENCED)) {
+    try (var app = logged(Decorated.class, FENCED, LAX)) {
       expect(0, lateAsyncRows(app));
       has(LOCK + " is fenced", logText());
       expect(false, logText().contains("gap"));
     }
   }
 
-  public void warnsOfExecutors() throws Exception {
+  public void warnsOfExecutorsWithoutStrictFencing() throws Exception {
     Map.of(OwnExecutor.class, "the executor workers", Configured.class, "@Async methods",
         ManyExecutors.class, "@Async methods").forEach((application, warning) -> {
-          try (var app = logged(application, FENCED)) {
+          try (var app = logged(application, FENCED, LAX)) {
             has(warning, logText());
-            has("Set fencekv.strict-fencing=true", logText());
+            has("Remove fencekv.strict-fencing=false", logText());
             expect(1, lateAsyncRows(app));
             has("is only partly fenced", logText());
           }
         });
-    try (var app = logged(TwoDecorators.class, FENCED)) { // Boot 4 applies both, and 3.5 neither
+    try (var app = logged(TwoDecorators.class, FENCED, LAX)) { // Boot 4 applies both, 3.5 neither
       boolean warned = logText().contains("the executor applicationTaskExecutor");
       expect(warned ? 1 : 0, lateAsyncRows(app));
     }
@@ -279,7 +279,7 @@ final class Gaps extends Cases {
   public void asyncMethodsCommitNoLateRow() {
     for (Class<?> application
         : List.of(OwnExecutor.class, TwoDecorators.class, Configured.class, ManyExecutors.class)) {
-      try (var app = logged(application, FENCED, STRICT)) {
+      try (var app = logged(application, FENCED)) {
         expect(0, lateAsyncRows(app));
         has(LOCK + " is fenced only in its thread", logText());
         has("accepts its late writes", logText());
@@ -288,7 +288,7 @@ final class Gaps extends Cases {
   }
 
   public void keepsTheOwnDecorator() throws Exception {
-    try (var app = logged(OwnExecutor.class, FENCED, STRICT)) {
+    try (var app = logged(OwnExecutor.class, FENCED)) {
       var workers = app.getBean(ThreadPoolTaskExecutor.class);
       DECORATED.set(0);
       app.getBean(Jobs.class).fenced(
@@ -298,7 +298,7 @@ final class Gaps extends Cases {
   }
 
   public void allExecutorsPassLeasesButNotToLaterRuns() throws Exception {
-    try (var app = logged(ManyExecutors.class, FENCED, STRICT)) {
+    try (var app = logged(ManyExecutors.class, FENCED)) {
       Map<String, Executor> executors = app.getBeansOfType(Executor.class);
       expect(4, executors.size());
       app.getBean(Jobs.class).fenced(() -> {
@@ -322,7 +322,7 @@ final class Gaps extends Cases {
   }
 
   public void taskThatOutlivesItsJobLosesTheDatabase() throws Exception {
-    try (var app = logged(OwnExecutor.class, FENCED, STRICT)) {
+    try (var app = logged(OwnExecutor.class, FENCED)) {
       var ended = new CompletableFuture<Void>();
       var task = new FutureTask<>(() -> {
         ended.join();
@@ -335,9 +335,9 @@ final class Gaps extends Cases {
   }
 
   public void executorThatCannotBeFenced() {
-    fails("the executor forks", () -> logged(ClassOfTheJdk.class, FENCED, STRICT));
-    logged(ClassOfTheJdk.class, FENCED, STRICT, "fencekv.unfenced=forks").close();
-    try (var app = logged(ClassOfTheJdk.class, FENCED)) {
+    fails("the executor forks", () -> logged(ClassOfTheJdk.class, FENCED));
+    logged(ClassOfTheJdk.class, FENCED, "fencekv.unfenced=forks").close();
+    try (var app = logged(ClassOfTheJdk.class, FENCED, LAX)) {
       expect(false, logText().contains("forks"));
       app.getBean("forks");
       has("the executor forks", logText());
@@ -345,14 +345,14 @@ final class Gaps extends Cases {
   }
 
   public void secondPool() throws Exception {
-    try (var app = logged(SecondPool.class, FENCED)) {
+    try (var app = logged(SecondPool.class, FENCED, LAX)) {
       has("the DataSource second", logText());
       expect(false, logText().contains("lazy"));
       expect(1, lateRows(app, id -> insert(app, "second", id)));
     }
-    fails("Add it to fencekv.data-source", () -> logged(SecondPool.class, FENCED, STRICT));
-    logged(SecondPool.class, FENCED, STRICT, "fencekv.unfenced=second").close();
-    try (var app = logged(SecondPool.class, FENCED, STRICT,
+    fails("Add it to fencekv.data-source", () -> logged(SecondPool.class, FENCED));
+    logged(SecondPool.class, FENCED, "fencekv.unfenced=second").close();
+    try (var app = logged(SecondPool.class, FENCED,
         "fencekv.data-source=dataSource,second,lazy")) {
       app.getBean(Jobs.class).fenced(() -> Stream.of("dataSource", "second", "lazy", "dataSource")
           .forEach(pool -> insert(app, pool, "in time")));
@@ -361,7 +361,7 @@ final class Gaps extends Cases {
   }
 
   public void jobReadsAnotherJobsDatabase() throws Exception {
-    try (var app = logged(TwoDatabases.class, FENCED + ",shedlock/other", STRICT,
+    try (var app = logged(TwoDatabases.class, FENCED + ",shedlock/other",
         "fencekv.data-source=dataSource,other", "fencekv.unfenced=reader")) {
       Consumer<String> read = pool ->
           new JdbcTemplate(app.getBean(pool, DataSource.class)).execute("SELECT id FROM notes");
@@ -378,21 +378,21 @@ final class Gaps extends Cases {
 
   public void poolIsMissing() throws Exception {
     fails("has [dataSource]", () -> logged(Decorated.class, FENCED, "fencekv.data-source=main"));
-    fails("remove fencekv.fenced-locks", () -> logged(Base.class, FENCED, STRICT));
-    try (var app = logged(Base.class, STRICT)) {
+    fails("remove fencekv.fenced-locks", () -> logged(Base.class, FENCED));
+    try (var app = logged(Base.class)) {
       app.getBean(Jobs.class).fenced(() -> { });
       has(LOCK + " is not fenced", logText());
     }
   }
 
   public void wrapperOfAnUnfencedPoolIsFenced() {
-    try (var app = logged(Wrapped.class, FENCED, STRICT, "fencekv.unfenced=inner")) {
+    try (var app = logged(Wrapped.class, FENCED, "fencekv.unfenced=inner")) {
       expect(0, lateRows(app, id -> insert(app, "dataSource", id)));
     }
   }
 
   public void executorThatIgnoresItsDecorator() {
-    try (var app = logged(OwnThreadPool.class, FENCED, STRICT)) {
+    try (var app = logged(OwnThreadPool.class, FENCED)) {
       expect(0, lateAsyncRows(app));
     }
   }
@@ -400,28 +400,28 @@ final class Gaps extends Cases {
   public void entriesThatMissTheirJob() {
     for (String entry : List.of("shedlock/*", "*", "shedlock", "notes", "shop/", "shedlock/old")) {
       String wrong = "fencekv.fenced-locks=" + entry;
-      logged(Decorated.class, wrong).close();
+      logged(Decorated.class, wrong, LAX).close();
       has("fencekv.fenced-locks has " + entry + ",", logText());
-      fails("ends in a slash", () -> logged(Decorated.class, wrong, STRICT));
+      fails("ends in a slash", () -> logged(Decorated.class, wrong));
     }
-    fails("[shedlock/renamed]", () -> logged(Decorated.class, FENCED, STRICT, "job=renamed"));
+    fails("[shedlock/renamed]", () -> logged(Decorated.class, FENCED, "job=renamed"));
   }
 
   public void entriesForLocksThatCodeTakes() {
-    logged(Decorated.class, "fencekv.fenced-locks=once/", STRICT, "fencekv.unfenced=" + LOCK)
+    logged(Decorated.class, "fencekv.fenced-locks=once/", "fencekv.unfenced=" + LOCK)
         .close();
-    logged(Decorated.class, FENCED, STRICT, "job=no#{'tes'}").close();
-    try (var app = logged(Decorated.class, FENCED + ",once", STRICT)) {
+    logged(Decorated.class, FENCED, "job=no#{'tes'}").close();
+    try (var app = logged(Decorated.class, FENCED + ",once")) {
       fails("lacks a last slash", () -> app.getBean(Fencekv.class).lock("once/a"));
     }
   }
 
   public void routerFencesEachTenant() throws Exception {
-    try (var app = logged(Routed.class, FENCED)) {
+    try (var app = logged(Routed.class, FENCED, LAX)) {
       has("routes to several pools", logText());
       fails("token_not_registered", () -> writeForBothTenants(app));
     }
-    try (var app = logged(Routed.class, FENCED, STRICT)) {
+    try (var app = logged(Routed.class, FENCED)) {
       writeForBothTenants(app);
       TENANT.set("second");
       expect(0, lateRows(app, id -> insert(app, "dataSource", id)));
@@ -431,8 +431,8 @@ final class Gaps extends Cases {
   }
 
   public void hiddenRouterNeedsItsTargetsNamed() throws Exception {
-    fails("routes to several pools", () -> logged(RoutedLazily.class, FENCED, STRICT));
-    try (var app = logged(RoutedLazily.class, FENCED, STRICT, "fencekv.data-source=first,second")) {
+    fails("routes to several pools", () -> logged(RoutedLazily.class, FENCED));
+    try (var app = logged(RoutedLazily.class, FENCED, "fencekv.data-source=first,second")) {
       writeForBothTenants(app);
     }
   }

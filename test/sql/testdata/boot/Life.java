@@ -137,11 +137,9 @@ final class Life extends Cases {
     String cache = "fencekv.cache-dir=strict";
     String hasty = "fencekv.timeout=300ms";
     start(Shop.class, layers, cache).close();
-    try (var log = new Output(); var app = start(Shop.class, layers, cache, DOWN, hasty)) {
-      has("but this program uses", log.text());
-    }
+    start(Shop.class, layers, cache, DOWN, hasty, "fencekv.strict-cache=false").close();
     fails(System.getenv("FENCEKV_ADDR") + ", but this program uses " + System.getenv("UNAVAILABLE"),
-        () -> start(Shop.class, layers, cache, DOWN, hasty, "fencekv.strict-cache=true"));
+        () -> start(Shop.class, layers, cache, DOWN, hasty));
   }
 
   public void hiddenValues() throws Exception {

@@ -23,7 +23,7 @@ import org.springframework.scheduling.concurrent.ThreadPoolTaskScheduler;
 /** Stages that follow a job's task. Each task ends only after its stage has been added. */
 final class Stages extends Cases {
   private final ConfigurableApplicationContext app = start(Application.class,
-      "fencekv.fenced-locks=shedlock/notes", "fencekv.strict-fencing=true");
+      "fencekv.fenced-locks=shedlock/notes");
   private final Gaps.Jobs jobs = app.getBean(Gaps.Jobs.class);
   private final Executor saver = app.getBean("usual", Executor.class);
 

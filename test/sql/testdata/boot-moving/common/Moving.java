@@ -29,9 +29,8 @@ import org.springframework.jdbc.datasource.init.ResourceDatabasePopulator;
 final class Moving extends Cases {
   private static final String LOCK = "shedlock/notes";
   private static final String FENCED = "fencekv.fenced-locks=" + LOCK;
-  private static final String STRICT = "fencekv.strict-fencing=true";
 
-  private final ApplicationContext moved = start(Moved.class, FENCED, STRICT);
+  private final ApplicationContext moved = start(Moved.class, FENCED);
   private final LockProvider ours = moved.getBean(LockProvider.class);
   private final DataSource oldPool = new Moved().dataSource();
   private final LockProvider old = new JdbcTemplateLockProvider(oldPool);
@@ -77,7 +76,7 @@ final class Moving extends Cases {
   }
 
   public void recipeExcludesOldAndMovedInstances() throws Exception {
-    try (var app = start(WithBoth.class, FENCED, STRICT)) {
+    try (var app = start(WithBoth.class, FENCED)) {
       LockProvider both = app.getBean(LockProvider.class);
       for (LockProvider other : new LockProvider[] {old, ours}) {
         SimpleLock held = lock(other).orElseThrow();
@@ -96,7 +95,7 @@ final class Moving extends Cases {
   }
 
   public void lostLeaseFreesTheOldLock() throws Exception {
-    try (var app = start(WithBoth.class, FENCED, STRICT)) {
+    try (var app = start(WithBoth.class, FENCED)) {
       app.getBean(Jobs.class).fenced(() -> loseLock(app));
       expect(true, runs(old));
     }

@@ -29,7 +29,7 @@ class InvoiceJob {
     printers.submit(() -> print(number)).get();
   }
 
-  /** Runs in another thread, which has the job's token because of fencekv.strict-fencing. */
+  /** Runs in another thread, to which the starter passes the job's token. */
   private Invoice print(long number) throws InterruptedException {
     LOG.info("preparing invoice {}", number);
     Thread.sleep(billing.work().toMillis());

@@ -48,23 +48,11 @@ final class ConfigCache {
     try {
       if (file != null && Files.isRegularFile(file) && Files.size(file) > 0) {
         parse(strict);
-        return findOtherOrigin();
       }
       return Optional.empty();
     } catch (IOException e) {
       return Optional.of("the cache " + file
           + " is not fit for an outage, because the program can't start from it: " + e);
-    }
-  }
-
-  private Optional<String> findOtherOrigin() {
-    try {
-      parse(true);
-      return Optional.empty();
-    } catch (IOException e) {
-      return Optional.of("the cache " + file + " may be from another cluster: " + Text.reason(e)
-          + ". If the cluster gives no usable values, the program starts from this cache anyway. "
-          + "To refuse it, use withStrictCache(), or fencekv.strict-cache in Spring Boot");
     }
   }
 
@@ -133,7 +121,8 @@ final class ConfigCache {
     List<String> own = endpoints.stream().map(ConfigCache::address).toList();
     if (!saved.isEmpty() && saved.stream().map(ConfigCache::address).noneMatch(own::contains)) {
       throw new IOException("it was written for " + String.join(",", saved)
-          + ", but this program uses " + String.join(",", endpoints));
+          + ", but this program uses " + String.join(",", endpoints)
+          + ". If that is the same cluster, also list one of the old endpoints for a start");
     }
   }
 

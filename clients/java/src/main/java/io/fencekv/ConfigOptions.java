@@ -40,7 +40,7 @@ public final class ConfigOptions {
         throw new IllegalArgumentException("the layer " + Json.quote(layer) + " must end in /");
       }
     }
-    return new ConfigOptions(all, List.of(), "", null, false, false, 0, HealthOptions.NONE);
+    return new ConfigOptions(all, List.of(), "", null, true, false, 0, HealthOptions.NONE);
   }
 
   /** Lets some of the layers be empty. Any other empty layer is an error. */
@@ -72,11 +72,16 @@ public final class ConfigOptions {
 
   /**
    * Refuses a cache that was written for none of the client's endpoints, such as a copy from
-   * production. By default, that is only a warning.
+   * production. That is the default.
    */
   public ConfigOptions withStrictCache() {
+    return withStrictCache(true);
+  }
+
+  /** With false, the program also starts from a cache that was written for other endpoints. */
+  public ConfigOptions withStrictCache(boolean strict) {
     return new ConfigOptions(
-        layers, optional, name, cache, true, manualReady, retryCheckFor, health);
+        layers, optional, name, cache, strict, manualReady, retryCheckFor, health);
   }
 
   /**

@@ -54,8 +54,8 @@ final class ConfigProgram {
     if (!variable("CACHE").isEmpty()) {
       options = options.withCache(Path.of(variable("CACHE")));
     }
-    if (!variable("STRICT").isEmpty()) {
-      options = options.withStrictCache();
+    if (!variable("ANY_CACHE").isEmpty()) {
+      options = options.withStrictCache(false);
     }
     return Fencekv.builder().environment(System.getenv())
         .timeout(Duration.ofMillis(Long.parseLong(variable("TIMEOUT_MS")))).build()

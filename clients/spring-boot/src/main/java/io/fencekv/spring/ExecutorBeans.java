@@ -14,9 +14,10 @@ import org.springframework.beans.InvalidPropertyException;
 import org.springframework.scheduling.annotation.AsyncAnnotationBeanPostProcessor;
 import org.springframework.util.function.SingletonSupplier;
 
-/** Finds the application's executors that pass no leases. With strict-fencing, it mends them. */
+/** Lets the application's executors pass leases, and finds those that don't. */
 final class ExecutorBeans {
   private static final String DEFAULT_EXECUTOR = "defaultExecutor";
+  private static final String BE_STRICT = "Remove fencekv.strict-fencing=false.";
 
   private final FencekvProperties settings;
   private final Beans beans;
@@ -78,7 +79,7 @@ final class ExecutorBeans {
     if (!settings.strictFencing()) {
       Object executor = findAsyncExecutor();
       if (isUnmanaged(executor) && !FencedExecutor.passesLeases(executor)) {
-        gaps.add("@Async methods run without the job's token\nSet fencekv.strict-fencing=true.");
+        gaps.add("@Async methods run without the job's token\n" + BE_STRICT);
       }
     }
     beans.of(Executor.class).forEach((name, executor) -> gaps.addAll(gapsOf(executor, name)));
@@ -97,7 +98,7 @@ final class ExecutorBeans {
       remedy = "Let its @Bean method return an interface, such as ExecutorService.";
     } else {
       passes = FencedExecutor.passesLeases(executor);
-      remedy = "Set fencekv.strict-fencing=true.";
+      remedy = BE_STRICT;
     }
     return passes ? List.of() : List.of("the executor " + name + " runs a job's tasks without its "
         + "token\n" + remedy + " If they write no protected table, add it to fencekv.unfenced.");

@@ -17,11 +17,12 @@ final class Gaps {
     this.strict = strict;
   }
 
-  /** Warns once of each gap. With strict-fencing, it throws instead. */
+  /** Throws if there is a gap. Without strict-fencing, it warns once of each. */
   void report(List<String> gaps) {
     if (strict && !gaps.isEmpty()) {
-      throw new IllegalStateException("fencekv.strict-fencing allows no gap in the fencing, but:\n"
-          + String.join("\n", gaps));
+      throw new IllegalStateException("a job could write without its token, because:\n"
+          + String.join("\n", gaps)
+          + "\nTo start with these gaps, set fencekv.strict-fencing=false.");
     }
     for (String gap : gaps) {
       if (logged.add(gap)) {

@@ -62,7 +62,7 @@ final class ImportLocation extends ConfigDataResource {
     UUID name = UUID.nameUUIDFromBytes(String.join(";", layers()).getBytes(StandardCharsets.UTF_8));
     ConfigOptions cached = settings.cacheFolder()
         .map(folder -> options.withCache(folder.resolve(name + ".json"))).orElse(options);
-    return settings.strictCache() ? cached.withStrictCache() : cached;
+    return cached.withStrictCache(settings.strictCache());
   }
 
   /** Returns what has gone wrong, because logging is still off. */

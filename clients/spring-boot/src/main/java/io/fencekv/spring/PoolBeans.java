@@ -25,7 +25,7 @@ final class PoolBeans {
     }
     fenced.add(name);
     List<DataSource> targets = PoolTargets.of(pool);
-    // Each target must then accept a registration, which a read replica doesn't. So it is a choice.
+    // Each target must then accept a registration. A read replica doesn't, so it must be unfenced.
     boolean eachTarget = settings.strictFencing() || targets.stream().anyMatch(this::isDeclared);
     // To leave the fencing to targets that are all exempt would switch it off.
     boolean allExempt = !targets.isEmpty() && targets.stream().allMatch(this::isExempt);
