@@ -119,13 +119,12 @@ func helpText(cmd *cobra.Command) string {
 	if details != "" {
 		footer = "Special cases: man " + manName(cmd) + ", or docs/reference/commands.md\n" + footer
 	}
-	return summary + "\n\n" + joinSections([]section{
+	return summary + "\n\n" + joinSections(append([]section{
 		{"Usage", "  " + synopsis(cmd)},
 		{"Aliases", "  " + strings.Join(cmd.Aliases, ", ")},
 		{"Commands", summaries(cmd.Commands())},
 		{"Examples", ExamplesOf(cmd)},
-		{"Flags", flags.FlagUsagesWrapped(helpColumns)},
-	}) + "\n\n" + footer
+	}, flagSections(cmd, flags)...)) + "\n\n" + footer
 }
 
 type section struct{ title, body string }
