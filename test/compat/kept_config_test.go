@@ -5,6 +5,7 @@ package compat
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -86,12 +87,21 @@ func writeCaches(d *desk) {
 
 // useCaches has no cluster.
 func useCaches(d *desk) {
+	d.adoptCaches("exec.cache", "render.cache")
 	offline := func(args ...string) string { return d.fencekv(append([]string{"--timeout", "100ms"}, args...)...) }
 	d.same("what exec prints", offline(execFromCache...), d.read("exec.out"))
 	d.same("what the due --exec prints", offline(append(renderFromCache, "--exec", "echo reloaded")...), "reloaded\n")
 	check(d.t, os.Remove(d.path("app.conf")))
 	offline(renderFromCache...)
 	d.same("the rendered file", d.read("app.conf"), d.read("render.out"))
+}
+
+// adoptCaches puts noCluster in the place of the node that the release has used, whose port may be anybody's today.
+func (d *desk) adoptCaches(files ...string) {
+	endpoint := regexp.MustCompile(`http://127\.0\.0\.1:\d+`)
+	for _, file := range files {
+		d.write(file, endpoint.ReplaceAllString(d.read(file), noCluster))
+	}
 }
 
 func printFromStrictCache(file string) []string {
@@ -215,6 +225,7 @@ func writeTyped(d *desk) {
 }
 
 func useTyped(d *desk) {
+	d.adoptCaches("typed.cache")
 	d.fencekv(append(renderTyped, "--timeout", "100ms")...)
 	d.same("the file from the cache", d.read("typed.conf"), d.read("render.out"))
 	d.start()

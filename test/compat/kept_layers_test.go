@@ -39,17 +39,17 @@ func useLayerCaches(d *desk) {
 		args = append(args, language+".cache")
 	}
 	client := func() jvm.ClassPath { return thisJavaClient(d.t) }
+	namesEndpoints := slices.Contains(releasesSince("0.7.0"), d.release)
+	commands := map[string][]string{}
 	for _, language := range layerLanguages {
-		program := d.layerProgram(language, Root(d.t), client)
-		stdout, stderr, err := d.try("env", slices.Concat(program, args)...)
-		if err != nil {
-			d.t.Fatalf("%s: %v\n%s", language, err, stderr)
+		commands[language] = slices.Concat(d.layerProgram(language, Root(d.t), client), args)
+		if namesEndpoints {
+			d.refused("written for http", "env", commands[language]...)
 		}
-		d.same("the settings in "+language, stdout, strings.Repeat(layeredSettings, len(layerLanguages)))
-		namesEndpoints := slices.Contains(releasesSince("0.7.0"), d.release)
-		if namesEndpoints && strings.Count(stderr, "written for http") < len(layerLanguages) {
-			d.t.Errorf("%s must warn that each cache has other endpoints:\n%s", language, stderr)
-		}
+	}
+	d.adoptCaches(args[1:]...)
+	for language, command := range commands {
+		d.same("the settings in "+language, d.run("env", command...), strings.Repeat(layeredSettings, len(layerLanguages)))
 	}
 }
 

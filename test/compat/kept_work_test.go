@@ -77,6 +77,7 @@ func abandonStages(d *desk, size string) {
 }
 
 func useStages(d *desk) {
+	d.adoptCaches("held.cache")
 	d.same("the release in the cache", d.fencekv(append([]string{"--timeout", "100ms"}, printRelease...)...), "1\n")
 	d.start()
 	d.run("rm", "held.cache")
