@@ -57,7 +57,7 @@ type Flags struct {
 // DefineCheck adds --check to cmd.
 func (r *Flags) DefineCheck(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&r.check, "check", "", "a `command` that must succeed once all are healthy, and every 5s of --bake")
+	flags.StringVar(&r.check, "check", "", "a `command` or URL that must succeed once all are healthy, and every 5s of --bake")
 	cli.Protects(flags, "check", "no command would check the rollout")
 }
 
