@@ -46,9 +46,6 @@ type pipeline struct {
 
 // Run rolls a plan out. ctx ends when the lock of the prefix is lost, or at Ctrl-C.
 func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.Plan, token uint64, f *plans.Flags) error {
-	if err := r.awaitRecovery(ctx, a, c, plan, f, min(r.timeout, lockedRecoveryWait)); err != nil { // after a take-over
-		return err
-	}
 	ready := r.newPreparation(a, c, plan)
 	ready.record = records.Begin(cli.DefaultHolder(a), token, len(plan.Changes), f.Reason)
 	err := ready.prepare(ctx, plan)
@@ -68,6 +65,9 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 	ready.warnOfDropped(f.Notes(a))
 	p := &pipeline{setup: ready.setup, backup: ready.backup, narrator: ready.narrator, recorder: &recorder{client: c, prefix: ready.prefix, token: token}}
 	record := ready.record
+	if err := r.awaitRecovery(ctx, a, c, plan, f, min(r.timeout, lockedRecoveryWait)); err != nil { // after a take-over
+		return err
+	}
 	alive, err := c.Lock(ctx, rollouts.PipelineLock(p.prefix, token), client.LockOptions{Holder: record.Holder})
 	if err != nil {
 		return fmt.Errorf("%s takes a lock under %s%s: %w", p.nameOf("rollout"), wire.RolloutPrefix, p.prefix, err)
