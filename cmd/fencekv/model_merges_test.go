@@ -199,7 +199,36 @@ func (w *world) drawHealingMerge() {
 	default:
 		c = w.merge(&fleetChange{name: "color"})
 	}
-	w.checkHealingMerge(w.finishMerge(c))
+	w.checkHealingMerge(w.insistIfCured(w.finishMerge(c)))
+}
+
+// insistIfCured takes the way through if a merge was refused because it would abort a cure.
+func (w *world) insistIfCured(c *fleetChange) *fleetChange {
+	var isRefused bool
+	w.check(func() {
+		isRefused = c.code != 0 && len(w.writes) == c.writesAtStart && strings.Contains(c.output, "add --take-over") && w.hasStuckCure()
+		if isRefused {
+			w.excuse(nextMergeHeals, stuckCure)
+			c.flags = "--take-over"
+		}
+	})
+	if !isRefused {
+		return c
+	}
+	return w.finishMerge(w.rerun())
+}
+
+// hasStuckCure reports whether an instance works with a stored value that another one lacks, and did not work before it
+// got that. It is called with w.mu held.
+func (w *world) hasStuckCure() bool {
+	all := w.instances(w.repository.layer)
+	return slices.ContainsFunc(w.changes, func(c *fleetChange) bool {
+		lacksIt := func(i *instance) bool { return !i.values().has(c) }
+		isCured := func(i *instance) bool {
+			return i.values().has(c) && !i.wasHealthyBefore(c) && i.current != nil && i.current.wasEver(true, noticedWithin)
+		}
+		return c.merged != nil && w.isLive(c) && slices.ContainsFunc(all, lacksIt) && slices.ContainsFunc(all, isCured)
+	})
 }
 
 // If this fails, a rollout spreads a bad value, undoes a cure or blocks a good change, as was seen on real processes

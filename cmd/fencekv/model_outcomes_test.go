@@ -34,11 +34,12 @@ const (
 	brokenCanary       exception = "Broken canary"
 	unreportedSickness exception = "Unreported sickness"
 	noRecovery         exception = "No recovery"
+	stuckCure          exception = "Stuck cure"
 	crashLoop          exception = "Crash loop"
 	falseCure          exception = "False cure"
 )
 
-var allExceptions = []exception{unprovenCure, sharedCure, brokenCanary, unreportedSickness, noRecovery, crashLoop, inheritedFailure, falseCure}
+var allExceptions = []exception{unprovenCure, sharedCure, brokenCanary, unreportedSickness, noRecovery, stuckCure, crashLoop, inheritedFailure, falseCure}
 
 const (
 	noticedWithin = 20 * time.Second                           // three checks have failed by then

@@ -51,10 +51,11 @@ type fleetChange struct {
 	accepted bool // somebody has then given it to all
 	aborted  bool // somebody has undone it on purpose
 
-	reachedAll time.Time // when an overloading value has begun to act
-	firstWrite int       // how many writes the store had before its first command
-	started    time.Time // its last command, or the one whose duty to undo that has inherited
-	pause      *pause    // of that command
+	reachedAll    time.Time // when an overloading value has begun to act
+	firstWrite    int       // how many writes the store had before its first command
+	writesAtStart int       // the same for its last command
+	started       time.Time // its last command, or the one whose duty to undo that has inherited
+	pause         *pause    // of that command
 }
 
 func (c *fleetChange) isBad() bool { return c != nil && c.failsAfter != never }
@@ -291,6 +292,7 @@ func (w *world) startCommand(c *fleetChange) {
 	m.delays = pause
 	w.locked(func() {
 		c.machine, c.pause, c.exited, c.started = m, pause, false, time.Now()
+		c.writesAtStart = len(w.writes)
 		w.tell("%s=%s: fencekv %s", c.name, c.value, c.commandLine())
 	})
 	w.running.Go(func() {
