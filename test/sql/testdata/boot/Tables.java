@@ -202,6 +202,7 @@ final class Tables extends Cases {
         "spring.flyway.locations=filesystem:migrations",
         "management.endpoints.web.exposure.include=health,metrics",
         "management.endpoint.health.show-details=always",
+        "fencekv.unfenced=shedlock/undeclared,shedlock/bare",
         "fencekv.fenced-locks=shedlock/unprotected,jobs/bare,once/," + LOCK);
     return start(Application.class,
         Stream.concat(settings, Stream.of(more)).toArray(String[]::new));
