@@ -108,7 +108,7 @@ func (e *editor) create() {
 	e.applyAll(oneOf(e.random, tree.YAML, tree.TOML))
 }
 
-func (e *editor) applyAll(format tree.Format) {
+func (e *editor) applyAll(format tree.Format, flags ...string) {
 	values, kinds := tree.Tree{}, tree.Kinds{}
 	for key, v := range e.want {
 		values[key], kinds[key] = tree.Value{Data: []byte(v.Text), ContentType: v.ContentType}, v.Kind
@@ -117,7 +117,7 @@ func (e *editor) applyAll(format tree.Format) {
 	if err != nil {
 		e.t.Fatal(err)
 	}
-	e.fencekv(file, "apply", "-", e.prefix, "--format", string(format), "--prune")
+	e.fencekv(file, append([]string{"apply", "-", e.prefix, "--format", string(format), "--prune"}, flags...)...)
 }
 
 // edit gives a key under a folder another text of its type. It returns the key, and its text before.
@@ -134,9 +134,12 @@ func (e *editor) edit(folder string) (key, old string) {
 }
 
 func (e *editor) apply() {
-	e.edit("")
-	e.applyAll(oneOf(e.random, tree.YAML, tree.JSON, tree.TOML))
+	key, _ := e.edit("")
+	e.applyAll(oneOf(e.random, tree.YAML, tree.JSON, tree.TOML), e.mayRevert(key))
 }
+
+// mayRevert returns the flag that an edit needs if it happens to take back an earlier put.
+func (e *editor) mayRevert(key string) string { return "--replace-hotfix=" + e.prefix + key }
 
 // editExport changes one line of an export, as in a text editor. The file then matches the store.
 func (e *editor) editExport() {
@@ -154,7 +157,8 @@ func (e *editor) editExport() {
 		old = string(quote) + old + string(quote) // the edit drops the quotes
 	}
 	file = above + name + strings.Replace(rest, old, v.Text, 1)
-	e.fencekv([]byte(file), oneOf(e.random, "apply", "import"), "-", e.prefix+folder, "--format", format)
+	command := oneOf(e.random, []string{"apply", e.mayRevert(key)}, []string{"import"})
+	e.fencekv([]byte(file), append(command, "-", e.prefix+folder, "--format", format)...)
 	e.fencekv([]byte(file), "diff", "-", e.prefix+folder, "--format", format, "--exit-code")
 }
 
@@ -209,6 +213,6 @@ func (e *editor) copy() {
 func (e *editor) rollBack() {
 	e.undone = oneOf(e.random, slices.Sorted(maps.Keys(e.want))...)
 	key := e.prefix + e.undone
-	e.fencekv(nil, "put", key, "other", "--content-type", oneOf(e.random, "", "text/plain", wire.TypeJSON))
+	e.fencekv(nil, "put", key, "another text", "--content-type", oneOf(e.random, "", "text/plain", wire.TypeJSON))
 	e.fencekv(nil, "rollback", oneOf(e.random, key, e.prefix))
 }
