@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
-	"os/exec"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/ops/load"
 )
 
@@ -23,7 +24,7 @@ const (
 	footprintSize = 256 // bytes of a value
 	footprintRest = 15 * time.Second
 	footprintRate = 800 // puts a second
-	footprintGets = 31
+	plainCallers  = 64  // each has a connection
 )
 
 // footprintFill is a way to write the keys. It decides what a store remembers beside them.
@@ -33,11 +34,23 @@ type footprintFill struct {
 	batch   int64 // keys in a call
 	callers int
 	fenced  bool // also the later puts
+	via     sender
 }
+
+// sender says how fencekv gets the writes. etcd always gets them from its Go client.
+type sender int
+
+const (
+	overLink sender = iota
+	overHTTP        // the Go client with PlainHTTP
+	likeCurl        // HTTP/1.1 without a request ID, so the node makes one
+)
 
 var footprintFills = []footprintFill{
 	{name: "transactions", label: "transactions", batch: 100, callers: 4},
 	{name: "writes", label: "single fenced writes", batch: 1, callers: usualInFlight, fenced: true},
+	{name: "http", label: "single fenced writes over plain HTTP", batch: 1, callers: plainCallers, fenced: true, via: overHTTP},
+	{name: "curl", label: "single fenced writes like curl's", batch: 1, callers: plainCallers, fenced: true, via: likeCurl},
 }
 
 func footprintFillNames() (names []string) {
@@ -54,7 +67,6 @@ var footprintSteps = []struct {
 }{
 	{fmt.Sprintf("resident MB of the largest node, %s after filling", footprintRest), (*footprintRun).rest},
 	{fmt.Sprintf("the same with %d puts a second", footprintRate), (*footprintRun).overwrite},
-	{"ms of processor time for `fencekv get` or `etcdctl get`", (*footprintRun).get},
 	{"ms from `kill -9` and restart of all nodes to the next write", (*footprintRun).restart},
 }
 
@@ -76,51 +88,18 @@ func footprint(ctx context.Context, o *options) error {
 
 // compareFootprints measures all stores after one way of filling, and adds a table to t.
 func compareFootprints(ctx context.Context, o *options, fill footprintFill, t *table) error {
-	p := &peersRun{options: *o, setting: loopback}
-	starters := p.starters(ctx, nil)
-	names := make([]string, len(starters))
-	found := map[string]figures{}
-	for range o.rounds {
-		for i, start := range starters {
-			err := alone(start, func(s store) error {
-				names[i] = s.name()
-				if found[s.name()] == nil {
-					found[s.name()] = figures{}
-				}
-				return measureFootprint(ctx, o, fill, s.(plainStore), found[s.name()])
-			})
-			if err != nil {
-				return err
-			}
-		}
-	}
-
-	fmt.Fprintln(t)
-	head := []string{fmt.Sprintf("%d keys of %d bytes, by %s", o.keys, footprintSize, fill.label), names[0]}
-	for _, other := range names[1:] {
-		head = append(head, other, "fencekv ÷ "+other)
-	}
-	t.head(head...)
+	c := lineup{title: fmt.Sprintf("%d keys of %d bytes, by %s", o.keys, footprintSize, fill.label)}
 	for _, step := range footprintSteps {
-		ours := found[names[0]][step.label]
-		cells := []string{step.label, fmt.Sprintf("%.1f", median(ours))}
-		for _, other := range names[1:] {
-			theirs := found[other][step.label]
-			cells = append(cells, fmt.Sprintf("%.1f", median(theirs)), showRatio(ours, theirs))
-		}
-		t.row(cells...)
+		c.labels = append(c.labels, step.label)
 	}
-	return nil
+	return c.run(ctx, o, t, func(s store, found figures) error { return measureFootprint(ctx, o, fill, s.(plainStore), found) })
 }
-
-// figures has a store's result of each round, by the label of the step.
-type figures map[string][]float64
 
 // measureFootprint adds one round to found.
 func measureFootprint(ctx context.Context, o *options, fill footprintFill, s plainStore, found figures) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	put, err := s.putter(ctx, fill.fenced)
+	put, err := s.putter(ctx, fill)
 	if err != nil {
 		return err
 	}
@@ -186,22 +165,6 @@ func (r *footprintRun) overwrite(ctx context.Context) (megabytes float64, err er
 	return median(samples[parts/2:]), nil
 }
 
-func (r *footprintRun) get(ctx context.Context) (milliseconds float64, err error) {
-	var times []time.Duration
-	for range footprintGets {
-		cmd := r.store.getCommand(ctx, "bench/0")
-		output, err := cmd.CombinedOutput()
-		if err != nil {
-			return 0, fmt.Errorf("%w: %s", err, output)
-		}
-		if len(output) < footprintSize {
-			return 0, fmt.Errorf("the output lacks the value: %q", output)
-		}
-		times = append(times, cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime())
-	}
-	return millis(median(times)), nil
-}
-
 func (r *footprintRun) restart(ctx context.Context) (milliseconds float64, err error) {
 	r.store.stop()
 	begin := time.Now()
@@ -224,26 +187,29 @@ func checkComplete(r result, err error) error {
 type plainStore interface {
 	store
 	// putter connects to the store. The result works until ctx ends or the store stops.
-	// If fenced is set, it checks a fence with each single put.
-	putter(ctx context.Context, fenced bool) (putFunc, error)
-	// getCommand returns the command line that prints the value of a key.
-	getCommand(ctx context.Context, key string) *exec.Cmd
+	// If how.fenced is set, it checks a fence with each single put.
+	putter(ctx context.Context, how footprintFill) (putFunc, error)
 }
 
 // putFunc writes random values. For several keys it uses a transaction.
 type putFunc func(ctx context.Context, keys ...string) error
 
-func (s *fencekv) putter(ctx context.Context, fenced bool) (putFunc, error) {
-	c, err := client.New(s.config)
+func (s *fencekv) putter(ctx context.Context, how footprintFill) (putFunc, error) {
+	config := s.config
+	config.PlainHTTP = how.via == overHTTP
+	c, err := client.New(config)
 	if err != nil {
 		return nil, err
 	}
 	context.AfterFunc(ctx, func() { c.Close() })
 	var fence []client.WriteOption
-	if fenced {
+	if how.fenced {
 		lease, err := c.Lock(ctx, "bench/", client.LockOptions{Holder: "bench", TTL: time.Minute})
 		if err != nil {
 			return nil, err
+		}
+		if how.via == likeCurl {
+			return s.curlPutter(ctx, lease.Token())
 		}
 		fence = append(fence, lease.Fence())
 	}
@@ -261,13 +227,24 @@ func (s *fencekv) putter(ctx context.Context, fenced bool) (putFunc, error) {
 	}, nil
 }
 
-func (s *etcd) putter(ctx context.Context, fenced bool) (putFunc, error) {
+func (s *fencekv) curlPutter(ctx context.Context, token uint64) (putFunc, error) {
+	leader, err := s.leaderURL(ctx)
+	transport := &http.Transport{MaxIdleConnsPerHost: usualInFlight}
+	context.AfterFunc(ctx, transport.CloseIdleConnections)
+	l := &plainLoad{
+		work: work{size: footprintSize, route: route{noID: true}}, clients: []*http.Client{{Transport: transport}},
+		keysURL: leader + wire.RouteKV + "/", token: strconv.FormatUint(token, 10),
+	}
+	return func(ctx context.Context, keys ...string) error { return l.put(ctx, 0, keys[0]) }, err
+}
+
+func (s *etcd) putter(ctx context.Context, how footprintFill) (putFunc, error) {
 	clients, err := s.clientsFor(ctx, route{})
 	if err != nil {
 		return nil, err
 	}
 	var fence []clientv3.Cmp
-	if fenced {
+	if how.fenced {
 		if _, err := clients[0].Put(ctx, fenceKey, fenceToken); err != nil {
 			return nil, err
 		}
@@ -279,21 +256,13 @@ func (s *etcd) putter(ctx context.Context, fenced bool) (putFunc, error) {
 			ops = append(ops, clientv3.OpPut(key, string(load.RandomValue(footprintSize))))
 		}
 		op := ops[0]
-		if len(ops) > 1 || fenced {
+		if len(ops) > 1 || how.fenced {
 			op = clientv3.OpTxn(fence, ops, nil)
 		}
 		answer, err := clients[0].Do(ctx, op)
-		if err == nil && fenced && !answer.Txn().Succeeded {
+		if err == nil && how.fenced && !answer.Txn().Succeeded {
 			return errors.New("refused")
 		}
 		return err
 	}, nil
-}
-
-func (s *fencekv) getCommand(ctx context.Context, key string) *exec.Cmd {
-	return exec.CommandContext(ctx, s.binary, "get", key, "--addr", s.http[0], "-o", "raw")
-}
-
-func (s *etcd) getCommand(ctx context.Context, key string) *exec.Cmd {
-	return exec.CommandContext(ctx, "etcdctl", "get", key, "--endpoints", s.endpoints[0], "--print-value-only")
 }

@@ -17,7 +17,10 @@
 //	bench change      what one changed key among 1,000 costs each client, beside the last release
 //	bench replicas    what watchers on replicas cost the leader
 //	bench restart     the memory of a large store, and its restart after kill -9
-//	bench footprint   memory, a restart and the command line, beside etcd and the etcdctl in PATH
+//	bench footprint   memory and a restart, beside etcd
+//	bench commands    the processor time of get, put and list, beside the etcdctl in PATH
+//	bench idle        the processor time of a cluster without callers, beside etcd
+//	bench import      what a tree schema costs an import and a batch
 //
 // Each prints its tables. With -reports, it also saves them and its plots.
 package main
@@ -94,9 +97,10 @@ func run(ctx context.Context, args []string) error {
 		"peers": peers, "protection": protection, "encryption": encryption, "overload": overloads, "growth": growth, "endurance": endurance,
 		"restart": restart, "leases": leases, "connections": connections, "replicas": replicas, "registrations": registrations,
 		"fleet": fleets, "footprint": footprint, "change": change, "stalls": stalls, "gaps": gaps, "processor": processor,
+		"commands": commandLine, "idle": idle, "import": imports,
 	}
 	if len(args) == 0 || commands[args[0]] == nil {
-		return errors.New("which of peers, protection, encryption, overload, stalls, gaps, processor, connections, growth, endurance, leases, registrations, fleet, change, replicas, restart, footprint?")
+		return errors.New("which of peers, protection, encryption, overload, stalls, gaps, processor, connections, growth, endurance, leases, registrations, fleet, change, replicas, restart, footprint, commands, idle, import?")
 	}
 	o := options{peers: peerNames, callers: []int{1, 64}, duration: 5 * time.Second, keys: 1_000_000, rounds: 3}
 	if args[0] == "peers" {
@@ -105,6 +109,15 @@ func run(ctx context.Context, args []string) error {
 	}
 	if args[0] == "footprint" {
 		o.keys, o.duration = footprintKeys, time.Minute
+	}
+	if args[0] == "commands" {
+		o.keys = listedKeys
+	}
+	if args[0] == "import" {
+		o.keys = importedKeys
+	}
+	if args[0] == "idle" {
+		o.duration = 20 * time.Second
 	}
 	if args[0] == "overload" {
 		o.duration = 15 * time.Second // above the TTL of the bystanders' locks
@@ -123,7 +136,7 @@ func run(ctx context.Context, args []string) error {
 	}
 	f := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	f.StringVar(&o.fencekv, "fencekv", "../../bin/fencekv", "`binary` under measurement")
-	f.StringVar(&o.before, "before", "", "another fencekv `binary` for peers to compare with")
+	f.StringVar(&o.before, "before", "", "another fencekv `binary` for peers, footprint, commands, idle and import to compare with")
 	f.Func("beside", "`list` of other builds for stalls, gaps and processor: releases, binaries, or none\n(default: 0.10.0 for gaps, and 0.8.0 for processor)", o.setBeside)
 	f.Int64Var(&o.megabytes, "megabytes", 230, "`size` of the store in stalls and gaps")
 	f.StringVar(&o.python, "python", "/usr/bin/python3", "`binary` that can import etcd3, for the rows of Python")
@@ -138,7 +151,7 @@ func run(ctx context.Context, args []string) error {
 	f.DurationVar(&o.etcdTime, "steady-etcd", 0, "how long to measure etcd, once for steady and steady-no-id (default: as long as those)")
 	f.Int64Var(&o.keys, "keys", o.keys, "`number` of keys of the large state")
 	f.Int64Var(&o.written, "written", 0, "`number` of those keys that footprint and the row memory overwrite (default: all)")
-	f.Func("fills", "`list` of the ways in which footprint fills a store: transactions, writes", o.setList(&o.fills, footprintFillNames()))
+	f.Func("fills", "`list` of the ways in which footprint fills a store: transactions, writes, http, curl", o.setList(&o.fills, footprintFillNames()))
 	f.Func("settings", "`list` of the settings of peers: zones, regions, loopback\n(default: all, and loopback gets half of -duration)",
 		o.setList(&o.settings, settingNames()))
 	f.Float64Var(&o.rate, "rate", 0, "`calls` a second in the rows fixed-write and fixed-read, and in stalls and gaps\n(default: half of the slowest store's highest rate, and 200 in stalls and gaps)")
