@@ -198,8 +198,8 @@ function whatNodesDo({ unattended, obstacle, waitsForPlace }) {
 function nextRun({ rollout, untested, cures, heldBack, failingChecks }, blamed) {
   const { stage } = rollout;
   const holdsBack = stage && stage.number <= stage.sizes.length;
-  const flag = holdsBack ? " --take-over" : "";
-  const command = h("code", `fencekv apply${rollout.unattended ? " --unattended" : flag}`);
+  const flag = holdsBack && !rollout.unattended ? " --take-over" : "";
+  const command = h("code", `fencekv apply${flag}`);
   if (blamed) return h("p", "Revert or correct the files, and run ", command, " with them.");
   const cureWarning = cures &&
     "A service has recovered with this change, and an abort may make it sick again. ";
