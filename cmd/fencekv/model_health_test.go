@@ -158,7 +158,6 @@ func (w *world) resumeAfterOutage(c *fleetChange) {
 		w.abort(c)
 	default:
 		w.check(func() { w.checkResumedChange(c) })
-		w.undoAsAdvised("admin", c)
 	}
 }
 

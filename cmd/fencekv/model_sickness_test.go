@@ -264,11 +264,11 @@ func (w *world) checkWatchedChange(c *fleetChange) {
 	}
 }
 
-// checkResumedChange is for a bad change whose second run has failed. That run has written nothing, so it undoes nothing.
+// checkResumedChange is for the second run of a bad change. Instances work without the change, so that run must abort it.
 func (w *world) checkResumedChange(c *fleetChange) {
 	w.checkOnlyCanaries(c)
-	if c.code == 0 || !strings.Contains(c.output, "To undo it: fencekv rollout abort") {
-		w.breaks(adviceHeals, "the pipeline must advise the abort of %s:\n%s", c.value, c.output)
+	if c.code == 0 || w.isLive(c) {
+		w.breaks(adviceHeals, "the pipeline must abort %s:\n%s", c.value, c.output)
 	}
 }
 
