@@ -10,6 +10,28 @@ import (
 	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
+// If this fails, a job that has lost its lock ends the rollout of another, or a take-over loses its own lock.
+func TestRolloutEndsUnderCallersToken(t *testing.T) {
+	for route, value := range map[string]string{"abort": "1", "accept": "2"} {
+		t.Run(route, func(t *testing.T) {
+			f := newFleetSite(t)
+			f.token = f.acquire("app/web/", "ci").Token
+			record := records.Record{StoredPhase: wire.PhaseBaking, Token: f.token, Previous: f.status().Revision, Keys: 2, Yields: true}
+			f.txn(fmt.Sprintf(`{"op":"put","key":"app/web/rps","value":"2"},{"op":"put","key":%q,"value":%q}`, rollouts.RecordKey("app/web/"), record.Encode()))
+			f.node.pass(11 * time.Second)
+			next := f.acquire("app/web/", "next").Token
+
+			path := "/v1/" + route + "/app/web/"
+			under := func(token uint64) string { return fmt.Sprintf(`{"token":%d,"callerToken":%d}`, f.token, token) }
+			f.do("POST", path, under(f.token)).fails(wire.CodeStaleOwner)
+			f.do("POST", path, under(next), "Request-Id: first").is(200, wire.Applied)
+			f.do("POST", path, under(next), "Request-Id: first").is(200, wire.Replayed)
+			equal(t, "value", value, f.do("GET", "/v1/kv/app/web/rps", "").body)
+			f.do("PUT", "/v1/kv/app/web/rps", "3", fmt.Sprint("Fence-Token: ", next)).is(200, wire.Applied)
+		})
+	}
+}
+
 // If this fails, a program that resends an abort or an accept is told that it has failed, or ends the wrong rollout.
 func TestRolloutEndsOnce(t *testing.T) {
 	for _, c := range []struct {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -236,36 +235,37 @@ func TestRunNumberWithTakeOver(t *testing.T) {
 		s.allSettleOn("password=old size=1")
 		s.newestRunIs("43 failed, attempt 1")
 	})
-	inStuckShop("a newer run before the abort", func(s *shop) {
-		started := s.queue(s.applyLine(size3, "--take-over --run 43"), s.applyLine(size2, "--run 44 --take-over=false"))
-		started[0].ends(proc.ExitOlderRun, "run 43 is older than run 44")
-		started[1].ends(wire.ExitUsage, "has stages left")
-		isStillStuck(s)
-	})
-	inStuckShop("a newer run after the abort", func(s *shop) {
-		log := &hookedLog{text: "aborted the stuck rollout", hook: func() {
-			if err := s.admin().RunOnce(s.t.Context(), "app/", client.RunOptions{Number: 44}, func(context.Context, *client.Run) error { return nil }); err != nil {
-				s.t.Error(err)
-			}
-		}}
-		code := s.withoutYes(s.applyLine(size3, "--take-over --run 5 --force-run"), log)
-		if code != proc.ExitOlderRun {
-			s.t.Errorf("the older run has exited with %d, want %d", code, proc.ExitOlderRun)
-		}
+	inStuckShop("a newer run that waits", func(s *shop) {
+		started := s.queue(s.applyLine(size3, "--take-over --run 43"), s.applyLine(size2, "--run 44"))
+		started[0].ends(0, "(?s)aborted the stuck rollout.*rolled out: 3 of 3")
+		started[1].ends(0, "rolled out: 3 of 3")
 		s.newestRunIs("44 done, attempt 1")
-		s.allSettleOn("password=old size=1")
 	})
 }
 
-// hookedLog calls hook when a command prints a text.
-type hookedLog struct {
-	text string
-	hook func()
-}
-
-func (l *hookedLog) Write(p []byte) (int, error) {
-	if strings.Contains(string(p), l.text) {
-		l.hook()
-	}
-	return len(p), nil
+// If this fails, a full quota holds up the merges that would correct it.
+func TestFullQuotaLetsCorrectionsPass(t *testing.T) {
+	t.Run("the revert of a stuck rollout", func(t *testing.T) {
+		inShop(t, func(s *shop) {
+			withText := func(n int) string { return "{password: old, size: 1, text: " + strings.Repeat("x", n) + "}" }
+			s.fencekv("policy set app/ --retention 30d"+s.asAdmin, "", 0, "") // so no write can drop earlier values
+			s.merge(withText(3000), "--rollout=false").ends(0, "")
+			s.allSettleOn("size=1")
+			time.Sleep(30 * time.Second)
+			s.mergeInOutage("{password: typo, size: 1, text: short}")
+			s.fencekv("policy set app/ --max-bytes 2000"+s.asAdmin, "", 0, "")
+			s.merge(withText(3001), "").ends(wire.ExitUsage, "quota")
+			s.launch("apply "+s.savePlan(withText(3000))+" --run 42"+s.asCI, "").ends(0, "(?s)aborted the stuck rollout.*nothing else is written")
+			s.allHave("password=old")
+		})
+	})
+	t.Run("a run that only deletes", func(t *testing.T) {
+		inShop(t, func(s *shop) {
+			s.merge("{password: old, size: 1, a: 1, b: 1}", "--rollout=false").ends(0, "")
+			s.fencekv("policy set app/ --max-keys 4"+s.asAdmin, "", 0, "")
+			s.merge("{password: old, size: 2, a: 1, b: 1}", "--rollout=false --run 41").ends(wire.ExitServer, "quota")
+			s.merge(size1, "--rollout=false --run 42").ends(0, "2 changes applied")
+			s.newestRunIs("42 done, attempt 1")
+		})
+	})
 }

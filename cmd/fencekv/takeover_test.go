@@ -219,7 +219,6 @@ func TestTakeOverRefusesFirst(t *testing.T) {
 		s.merge("{password: old, size: 2}", "--take-over").ends(wire.ExitUsage, "would revert a hotfix")
 		s.merge("{password: old}", "--take-over").ends(wire.ExitUsage, "it deletes 1 key")
 		s.merge("{password: old, size: 9}", "--take-over --min-consumers 5").ends(wire.ExitUsage, "has 3 consumers")
-		s.merge("{password: old, size: 9}", "--take-over --fence-token 99").ends(wire.ExitUsage, "does not go with a fencing token")
 		s.launch("apply - app/sub/ --rollout --take-over"+s.asCI, "a: 1").ends(wire.ExitUsage, "the rollout of app/ has stages left")
 		s.fencekv("rollout status app/"+s.asCI, "", wire.ExitRollout, "stuck")
 		s.have("password=typo", "w1")

@@ -3841,6 +3841,12 @@ components:
       properties:
         token: {type: integer, format: int64, description: Of the rollout to end.}
         holder: {type: string, description: Names the caller if there is no access control.}
+        callerToken:
+          type: integer
+          format: int64
+          description: >-
+            The token of a caller who holds the lock of the resource. The node then takes or revokes no
+            lock, and needs neither `lock` nor `admin`.
 
     FollowedTree:
       type: object

@@ -5,6 +5,9 @@ package wire
 type EndRollout struct {
 	Token  uint64 `json:"token"`            // as in Rollout
 	Holder string `json:"holder,omitempty"` // names the caller if there is no access control
+
+	// CallerToken is the token of a caller who holds the lock of the prefix. The node then takes or revokes no lock.
+	CallerToken uint64 `json:"callerToken,omitempty"`
 }
 
 // A consumer reports in the key RolloutPrefix + its last prefix + ConsumerInfix + a random ID.

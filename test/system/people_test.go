@@ -76,7 +76,7 @@ func TestPeoplePage(t *testing.T) {
 
 	const byKim = "kim@example.com as operator"
 	const hotfixes = `  cache: by ` + byKim + `, \S+\n  pool: by ` + byKim + `, \S+: incident\n$`
-	o.run(lee.Secret, "diff - app/prod/", inGit, 0, `have changed:\n  host: by \S+, \S+\n`+hotfixes)
+	o.run(lee.Secret, "diff - app/prod/", inGit, 1, `hotfixes of 3 keys.*\n  app/prod/cache: by `+byKim)
 	o.run(admin, fmt.Sprint("rollback --dry-run app/prod/ ", deployed), "", 0, `have changed:\n`+hotfixes)
 	for _, line := range []string{"history app/prod/", "history app/prod/pool", "decisions"} {
 		o.run(admin, line, "", 0, byKim)

@@ -57,7 +57,8 @@ func (h *Handlers) endRollout(w http.ResponseWriter, c *call.Call, abort bool) e
 // ending is a request to end a rollout. One transaction records the end, and has the old values if it is
 // an abort. It needs a token:
 //
-//   - If the pipeline still holds its lock, the caller uses that token, as administrators may. So no
+//   - A caller who has the lock of the prefix sends its token, and keeps the lock.
+//   - Or, if the pipeline still holds its lock, the caller uses that token, as administrators may. So no
 //     pipeline that waits for the lock can come between. After an abort, the lock is revoked.
 //   - Otherwise the caller takes the lock for the transaction, which makes the pipeline's token stale.
 //
@@ -70,6 +71,7 @@ type ending struct {
 
 	prefix  string
 	token   uint64 // of the rollout
+	own     uint64 // the token of the caller, or 0
 	caller  string // for people
 	request fsm.Request
 }
@@ -78,7 +80,7 @@ type ending struct {
 func (e *ending) run(ctx context.Context, state *fsm.State) (d fsm.Decision, err error) {
 	r := rollouts.Read(state, e.prefix)
 	lock := "" // that the pipeline holds
-	if r != nil && r.Token == e.token {
+	if r != nil && r.Token == e.token && e.own == 0 {
 		lock = rollouts.HeldLock(state, e.prefix, e.token)
 	}
 	// Only the log can answer a resend. With this condition, it changes nothing.
@@ -100,7 +102,7 @@ func (e *ending) run(ctx context.Context, state *fsm.State) (d fsm.Decision, err
 // mayMeetLeader reports whether the request would end a rollout whose record the leader may write at any moment.
 func (e *ending) mayMeetLeader(state *fsm.State) bool {
 	r := rollouts.Read(state, e.prefix)
-	if r == nil || r.Unattended == nil || rollouts.HeldLock(state, e.prefix, e.token) != "" {
+	if r == nil || r.Unattended == nil || e.own != 0 || rollouts.HeldLock(state, e.prefix, e.token) != "" {
 		return false
 	}
 	return cmp.Or(e.checkRights(state, ""), e.checkRollout(state, r, "")) == nil
@@ -134,6 +136,9 @@ func (e *ending) readRequest(w http.ResponseWriter, c *call.Call) (err error) {
 	if e.token = body.Token; e.token == 0 {
 		return problem.Invalid("token", "is missing. Take that of the rollout from GET %s/%s", wire.RouteRollouts, e.prefix)
 	}
+	if e.own = body.CallerToken; e.own > fsm.MaxNumber {
+		return problem.Invalid("callerToken", "is above %d", uint64(fsm.MaxNumber))
+	}
 	if len(body.Holder) > fsm.MaxHolderBytes {
 		return problem.Invalid("holder", "is longer than %d bytes", fsm.MaxHolderBytes)
 	}
@@ -148,7 +153,8 @@ func (e *ending) checkRights(state *fsm.State, lock string) error {
 		resource, right = lock, fsm.RightAdmin
 	}
 	who := e.actor.Who
-	if state.Allows(who, fsm.RightWrite, e.prefix) && state.Allows(who, right, resource) && state.Allows(who, fsm.RightWrite, rollouts.RecordKey(e.prefix)) {
+	mayLock := e.own != 0 || state.Allows(who, right, resource)
+	if state.Allows(who, fsm.RightWrite, e.prefix) && mayLock && state.Allows(who, fsm.RightWrite, rollouts.RecordKey(e.prefix)) {
 		return nil
 	}
 	detail := fmt.Sprintf("this needs the rights read,write,lock,admin,rollout on %q. Ask an administrator for them", resource)
@@ -227,6 +233,11 @@ func (e *ending) decide(ctx context.Context, txn *fsm.Txn, lock string) (d fsm.D
 	switch {
 	case len(txn.Ops) == 0: // a resend
 		d, err = e.commit(ctx, txn)
+	case e.own != 0:
+		if len(txn.Ops) == 1 { // the record is outside the prefix, so only a check makes it depend on the token
+			txn.Ops = append(txn.Ops, &fsm.Check{Key: e.prefix + "@rollout", If: fsm.Condition{Absent: true}})
+		}
+		d, err = e.commit(ctx, txn, e.own)
 	case lock != "":
 		d, err = e.commit(ctx, txn, e.token)
 	default:

@@ -8,8 +8,8 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/store"
 )
 
-// A pipeline that aborts a rollout first releases the lock of its prefix. The leader must not use that gap, so it
-// waits until the lock has been free for a while.
+// A pipeline of 0.11.0 releases the lock of its prefix before it aborts a rollout. The leader must not use that gap, so
+// it waits until the lock has been free for a while.
 const (
 	waitAfterOthers   = 10 * time.Second
 	waitAfterPipeline = time.Second // the rollout's own one

@@ -10,7 +10,7 @@ import (
 )
 
 // Store is how a program reaches the records of jobs. The Go client has one for a lease, and apply has one for
-// each time that it takes its lock.
+// its lock.
 type Store interface {
 	// Get returns the zero Entry if there is no such key.
 	Get(ctx context.Context, key string) (Entry, error)

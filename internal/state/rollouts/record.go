@@ -6,7 +6,6 @@
 package rollouts
 
 import (
-	"encoding/json"
 	"iter"
 	"strings"
 	"time"
@@ -100,8 +99,8 @@ func IsUndo(s *fsm.State, prefix string, to uint64) bool {
 func RecordsUndo(txn *fsm.Txn) bool {
 	for key, put := range fsm.Writes(txn) {
 		if put != nil && strings.HasSuffix(key, recordSuffix) && key == RecordKey(txn.Resource) {
-			var r records.Record
-			return json.Unmarshal(put.Value, &r) == nil && r.StoredPhase == wire.PhaseRolledBack
+			r := records.Decode(put.Value, 0)
+			return r != nil && r.StoredPhase == wire.PhaseRolledBack
 		}
 	}
 	return false
@@ -187,12 +186,10 @@ func readStoredAt(s *fsm.State, prefix string, revision uint64) *Live {
 
 // decodeRecord returns nil if v is no record.
 func decodeRecord(v *fsm.Value) *records.Record {
-	var r records.Record
-	if v.Deleted || json.Unmarshal(v.Data, &r) != nil || !r.IsValid() {
+	if v.Deleted {
 		return nil
 	}
-	r.Stored(v.Revision)
-	return &r
+	return records.Decode(v.Data, v.Revision)
 }
 
 // sizeWithoutTexts returns about how much memory r takes, which may be nil.

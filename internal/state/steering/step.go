@@ -24,7 +24,7 @@ const (
 	Check               // run the check. A failure interrupts the run
 
 	Undo    // store the record together with the old values
-	Abort   // release the lock, and let a node write the old values back
+	Abort   // let a node write the old values back
 	Finish  // store the record of a success
 	Hold    // leave the rollout stuck, because an undo may not help
 	Leave   // leave the rollout stuck, because the run has nothing to write back

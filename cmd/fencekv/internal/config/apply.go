@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -84,9 +85,10 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 		return err
 	}
 	c, err := a.Caller()
-	if err := cmp.Or(err, a.CheckLock(in.prefix()), r.CompleteTakeOver(a, f), f.Run.Complete(a)); err != nil {
+	if err := cmp.Or(err, a.CheckLock(in.prefix()), f.Run.Complete(a)); err != nil {
 		return err
 	}
+	r.CompleteTakeOver(a, f)
 	// This comes before the review, because the advice of its refusals is wrong for an old run.
 	if err := f.Run.Check(cmd.Context(), a, c, in.prefix()); err != nil {
 		return err
@@ -125,7 +127,12 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 		}
 		question = firstValuesQuestion(prefix, r)
 	}
-	asks := question != ""
+	takeOver, err := r.TakeOverQuestion(cmd.Context(), a, c, p)
+	if err != nil {
+		return cli.AsRefusal(err)
+	}
+	questions := slices.DeleteFunc([]string{takeOver, question}, func(q string) bool { return q == "" })
+	asks := len(questions) > 0
 	if asks {
 		if err := p.Show(cmd.Context(), a, f); err != nil {
 			return err
@@ -135,7 +142,7 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 	if f.HasNotes(a) && len(p.Changes) > 0 {
 		r.WarnOfSickness(cmd.Context(), a, c, prefix, asks)
 	}
-	if asks {
+	for _, question := range questions {
 		if err := cli.Confirm(cmd.Context(), a, "", question); err != nil {
 			return err
 		}
@@ -145,7 +152,8 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 	}
 	counted, hide := trees.ShowKeysRead(cmd.Context(), a, "applying the changes to "+prefix)
 	defer hide()
-	return cli.AsRefusal(rollout.WithToken(counted, a, c, prefix, f, func(ctx context.Context, token uint64) error {
+	return cli.AsRefusal(a.WithToken(counted, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) (err error) {
+		defer func() { f.Run.End(ctx, a, c, prefix, err) }()
 		hadChanges := len(p.Changes) > 0
 		var status *wire.RolloutStatus
 		if !hadChanges { // before the record is written, because a program that follows raw keys then tries them again
@@ -153,7 +161,7 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 				return err
 			}
 		}
-		if err := f.Run.Start(ctx, a, c, prefix); err != nil {
+		if err := f.Run.Start(ctx, a, c, prefix, func() bool { return r.FreesSpace(ctx, c, p) }); err != nil {
 			return err
 		}
 		// The previous holder of the lock may have changed keys, so plan again. But a plan that the

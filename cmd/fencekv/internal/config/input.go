@@ -27,6 +27,8 @@ type input struct {
 	saved  *plans.Saved
 
 	mistake error // in the target
+
+	rollout *rollout.Flags // nil before open
 }
 
 // checkArgs reads the argument if it is a target. That comes before the question of a production context, which
@@ -50,6 +52,7 @@ func (in *input) hasStrategy() bool {
 
 // open reads the arguments, and completes the flags with what a target or a saved plan declares.
 func (in *input) open(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rollout.Flags) (err error) {
+	in.rollout = r
 	var overruled []string
 	switch {
 	case in.mistake != nil:
@@ -96,6 +99,7 @@ func (in *input) review(ctx context.Context, a *cli.App, c *cli.Caller, f *plans
 	if err != nil {
 		return nil, err
 	}
+	in.rollout.ExcuseRevert(ctx, c, p)
 	return p, p.CheckHotfixes(ctx, a, f)
 }
 

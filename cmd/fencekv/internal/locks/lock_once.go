@@ -34,7 +34,7 @@ func (f *onceFlags) define(cmd *cobra.Command) {
 		f.At, err = jobs.ParseTime(text, localZone())
 		return err
 	})
-	flags.Func("run", "skip the command if the run with this `number` has succeeded, or a higher one has started", func(text string) (err error) {
+	flags.Func("run", "the `number` of the commit, such as git rev-list --count HEAD; skip the command if that run has succeeded, or a higher one has started", func(text string) (err error) {
 		f.Number, err = runs.ParseNumber(text)
 		return err
 	})

@@ -70,8 +70,11 @@ func (v failedValue) describe() string {
 
 // findFailedValues looks at the first of some keys of the plan. It leaves out those that it can't check.
 func (p *Plan) findFailedValues(ctx context.Context, keys []string) (found FailedValues) {
-	passwords, err := p.readMask(ctx)
-	if err != nil || len(keys) == 0 {
+	if len(keys) == 0 {
+		return nil
+	}
+	passwords, err := p.readPasswords(ctx)
+	if err != nil {
 		return nil
 	}
 	planned := make(map[string]*tree.Change, len(p.Changes))
@@ -95,7 +98,7 @@ func (p *Plan) findFailedValues(ctx context.Context, keys []string) (found Faile
 		if c.Kind == tree.Delete {
 			want = nil
 		}
-		values := &earlierValues{client: p.client, key: key, isPassword: passwords[c.Key]}
+		values := &earlierValues{client: p.client, key: key, isPassword: passwords.has(c.Key)}
 		for _, version := range h.History {
 			failed := FailedValuesOfVersion(h, version)
 			if failed == nil {

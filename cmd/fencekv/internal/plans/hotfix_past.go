@@ -18,13 +18,13 @@ const parallelReads = 8
 // pastReader collects the facts for judgeHotfix. Except for passwords, it needs only the right to read.
 type pastReader struct {
 	plan      *Plan
-	passwords mask
+	passwords concealed
 	authors   *authors
 }
 
 // findHotfixes judges the keys that the plan changes. It reads the pasts of at most so many.
 func (p *Plan) findHotfixes(ctx context.Context, most int) (*hotfixReport, error) {
-	passwords, err := p.readMask(ctx)
+	passwords, err := p.readPasswords(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -70,6 +70,15 @@ func (p *Plan) findHotfixes(ctx context.Context, most int) (*hotfixReport, error
 		}
 	}
 	return report, nil
+}
+
+// readPasswords returns the changes whose values the plan hides, in whole or in part.
+func (p *Plan) readPasswords(ctx context.Context) (concealed, error) {
+	m, err := p.readMask(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return m.conceal(p.Changes, p.prefixes()...), nil
 }
 
 func (r pastReader) readChanges(ctx context.Context, options ...client.ReadOption) (*client.Changes, error) {
@@ -139,7 +148,7 @@ func (r pastReader) readKey(ctx context.Context, c tree.Change) (keyPast, error)
 		return keyPast{}, err
 	}
 	past := pastOf(h)
-	past.isPassword, past.deletes, past.isAbsent = r.passwords[c.Key], c.Kind == tree.Delete, c.Kind == tree.Add
+	past.isPassword, past.deletes, past.isAbsent = r.passwords.has(c.Key), c.Kind == tree.Delete, c.Kind == tree.Add
 	return past, nil
 }
 

@@ -147,6 +147,7 @@ func (r *review) checkParts(ctx context.Context, parts [][]tree.Change, holder s
 		// The write itself reports a refused token, with the right exit code.
 		result.Refusals = slices.DeleteFunc(result.Refusals, func(refusal client.Problem) bool { return refusal.Token != 0 })
 		r.found = append(r.found, locator.Locate(part, len(parts) > 1, result.Refusals)...)
+		p.lacksOnlySpace = len(parts) == 1 && r.exceeded && len(slices.DeleteFunc(result.Refusals, IsAboutSpace)) == 0
 		maps.Copy(r.kinds, result.Kinds)
 		checked += len(part)
 		r.checked(int64(checked))

@@ -66,6 +66,8 @@ type Plan struct {
 	whole    map[string]bool // the trees with a schema, if Split would divide one
 	reviewed bool            // and the lock can't change the result
 
+	lacksOnlySpace bool // see LacksOnlySpace
+
 	hotfixes     *hotfixReport // nil unless CheckHotfixes has looked for them
 	fileWarnings []string      // unlike the notes of Want, they are not saved
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
 	"github.com/fencekv/fencekv/internal/text/document"
 )
 
@@ -21,13 +22,16 @@ import (
 // AbortID returns the request ID for the abort that makes way for the plan. token is that of the aborted rollout.
 func (p *Plan) AbortID(token uint64) string {
 	if p.saved == nil {
-		return client.NewRequestID()
+		return client.NewRequestID() + rollouts.TakeOverMark
 	}
-	return fmt.Sprintf("%s%d-%s", p.saved.abortID(), token, client.NewRequestID())
+	return fmt.Sprintf("%s%d-%s%s", p.saved.abortID(), token, client.NewRequestID(), rollouts.TakeOverMark)
 }
 
 // abortID begins the request IDs of AbortID. By them, a later run knows that the abort has not outdated the plan.
 func (s *Saved) abortID() string { return "abort-" + s.id() }
+
+// LacksOnlySpace reports whether the store would refuse the plan for a quota or its size, and for nothing else.
+func (p *Plan) LacksOnlySpace() bool { return p.Refused != nil && p.lacksOnlySpace }
 
 // CheckCurrent returns an *OutdatedError unless the tree is known to be as the plan has read it.
 func (p *Plan) CheckCurrent(ctx context.Context) error { return p.checkCurrentExcept(ctx, "") }

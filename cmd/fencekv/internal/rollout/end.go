@@ -16,8 +16,6 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/calltrace"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
-	"github.com/fencekv/fencekv/internal/state/rollouts/records"
-	"github.com/fencekv/fencekv/internal/text/jsonerror"
 )
 
 func abortCommand(a *cli.App) *cobra.Command {
@@ -214,8 +212,7 @@ func rolloutToAccept(ctx context.Context, c *cli.Caller, prefix string, revision
 // acceptStuck marks a stuck rollout as done. The caller has the lock of the prefix. Unlike the route, this
 // needs no right to write the tree.
 func acceptStuck(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, revision uint64) error {
-	key := rollouts.RecordKey(prefix)
-	stored, err := c.Get(ctx, key)
+	record, recorded, err := readRecord(ctx, c, prefix)
 	if err != nil {
 		return cli.AsRefusal(err)
 	}
@@ -226,13 +223,8 @@ func acceptStuck(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, 
 	if s.State != wire.RolloutStuck {
 		return fmt.Errorf("%s has no stuck rollout\nNothing was changed", prefix)
 	}
-	var record records.Record
-	if err := jsonerror.Unmarshal(stored.Value, &record); err != nil {
-		return fmt.Errorf("read %s: %w", key, err)
-	}
-	record.Stored(stored.Revision)
 	record.AcceptUnderLock()
-	_, err = c.Put(ctx, key, record.Encode(), client.If(client.AtRevision(stored.Revision)), client.ContentType(wire.TypeJSON), client.Reason("accepted"))
+	_, err = c.Put(ctx, rollouts.RecordKey(prefix), record.Encode(), client.If(client.AtRevision(recorded)), client.ContentType(wire.TypeJSON), client.Reason("accepted"))
 	if err != nil {
 		return err
 	}

@@ -48,7 +48,11 @@ type Flags struct {
 
 	unattended bool
 	takesOver  bool // a new change may abort a stuck rollout
-	hasToken   bool // the caller holds the lock of the prefix, so neither an abort nor the leader can take it
+	hasToken   bool // the caller holds the lock of the prefix, so the leader can't take it
+
+	// These are tokens of a stuck rollout, or 0.
+	askedToken    uint64 // see TakeOverQuestion
+	revertedToken uint64 // see ExcuseRevert
 
 	flags  *pflag.FlagSet
 	target string // as advice calls it; empty if there are only flags

@@ -27,7 +27,7 @@ func (r *Flags) WarnOfSickness(ctx context.Context, a *cli.App, c *cli.Caller, p
 	if len(s.SickServices) > 0 {
 		cli.Notef(a, "Unless the change cures such a service, the rollout may stop as untested, and stay stuck\n")
 	}
-	abortsCure := r.takesOver && s.Cures && isStuckInStages(&s)
+	abortsCure := r.insistsOnTakeOver() && s.Cures && isStuckInStages(&s)
 	if isReview && abortsCure {
 		cli.Notef(a, "warning: the stuck rollout has cured some consumers. After its abort, they fail again until their new stage\n"+
 			"To avoid that, first run: %s\n", trees.EndCommand(c, "accept", prefix, s.Rollout.Revision))

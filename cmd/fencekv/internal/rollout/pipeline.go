@@ -57,10 +57,12 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 		return err
 	}
 	if ready.way == abortFirst {
-		if err := plan.CheckCurrent(ctx); err != nil { // a plan that the user has agreed to may be old
+		if plan, err = ready.takeOver(ctx, plan, f); err != nil {
 			return err
 		}
-		return &abortDue{func(ctx context.Context) error { return ready.takeOver(ctx, ready.status, plan, f) }}
+		if len(plan.Changes) == 0 {
+			return ready.awaitRevert(ctx, plan)
+		}
 	}
 	ready.warnOfDropped(f.Notes(a))
 	p := &pipeline{setup: ready.setup, backup: ready.backup, narrator: ready.narrator, recorder: &recorder{client: c, prefix: ready.prefix, token: token}}
@@ -95,14 +97,10 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 
 func (s *setup) settings() steering.Settings {
 	resumes := len(s.changes) == 0
-	unattended := s.unattended
-	if resumes { // that has one rule, whoever watches the run
-		unattended = s.mayAbort()
-	}
 	return steering.Settings{
 		Bake: s.bake, Timeout: s.timeout, MinConsumers: int64(s.consumers), HasCheck: s.check != "",
-		SkipsIdleBakes: true, Resumes: resumes, TakesOver: s.mayAbort(),
-		Unattended: unattended, InheritsUndo: s.inherits,
+		SkipsIdleBakes: true, Resumes: resumes, TakesOver: true,
+		Unattended: s.unattended || resumes, InheritsUndo: s.inherits, // resuming has one rule, whoever watches the run
 	}
 }
 
@@ -179,14 +177,8 @@ func (p *pipeline) end(ctx context.Context, t turn) error {
 	case p.recorder.noticeEnd(ctx): // that is the real reason for the failure
 	case action == steering.Undo:
 		exit = p.undo(ctx, t)
-	case action == steering.Abort && p.isOvertaken(ctx, t):
-		p.narrator.announceFailure(t)
-		cli.Notef(p.app, "nothing was undone, because somebody else may have taken over %s\n", term.Printable(p.prefix))
-		p.narrator.warnOfLeader(ctx, errLockLost)
 	case action == steering.Abort:
-		p.narrator.announceFailure(t)
-		p.narrator.noteConsumers(ctx)
-		exit = &abortDue{func(ctx context.Context) error { return p.abortFailed(ctx, t) }}
+		exit = p.abortFailed(ctx, t)
 	default:
 		p.leaveStuck(ctx, t)
 	}

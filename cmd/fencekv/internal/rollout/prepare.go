@@ -118,13 +118,14 @@ func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 	}
 	p.status = &s
 	p.inherits = p.inheritsRollout(&s)
-	if !p.inherits { // a first run would get no second trial either
-		if p.way, err = p.chooseWay(ctx, &s); err != nil {
-			return err
-		}
+	if p.way, err = p.chooseWay(ctx, &s); err != nil {
+		return err
+	}
+	if p.way == spareCure {
+		return p.refuseForNow(p.refuseToAbortCure(&s))
 	}
 	isSilent := !p.dry && p.app.Flags.Output == cli.AsJSON // a refusal must be all that stderr has
-	if !isSilent && !p.isRehearsal() {
+	if !isSilent {
 		p.narrator.warnOfUnseen(&s)
 		if p.check != "" {
 			follow.Check(p.check).WarnOfFlaws(p.app, "--check")
@@ -147,7 +148,7 @@ func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 	if p.way == abortFirst && len(p.changes) == 0 { // the abort will do all
 		return nil
 	}
-	p.record.PlanTree(len(p.backup.before.Keys)+plan.Count(tree.Add)-plan.Count(tree.Delete), p.previous(&s))
+	p.record.PlanTree(p.countKeys(plan), p.previous(&s))
 	if err := p.refuseForNow(p.prepareTrials(ctx)); err != nil {
 		return err
 	}
@@ -179,8 +180,19 @@ func (p *preparation) previous(s *wire.RolloutStatus) uint64 {
 	return s.Rollout.Previous
 }
 
-// isRehearsal reports whether another preparation follows after an abort. That one prints the warnings.
-func (p *preparation) isRehearsal() bool { return p.way == abortFirst && !p.dry }
+// countKeys returns how many keys the tree has after a plan.
+func (p *preparation) countKeys(plan *plans.Plan) int {
+	return len(p.backup.before.Keys) + plan.Count(tree.Add) - plan.Count(tree.Delete)
+}
+
+func deletedKeys(changes []tree.Change) (keys []string) {
+	for _, c := range changes {
+		if c.Kind == tree.Delete {
+			keys = append(keys, c.Key)
+		}
+	}
+	return keys
+}
 
 // prepareTakeOver returns the plan that will be left after the abort of a stuck rollout. The other checks are about
 // that one, so that their refusals come before the abort.
@@ -307,12 +319,7 @@ func (p *preparation) prepareStages(ctx context.Context, s *wire.RolloutStatus) 
 	if err != nil {
 		return err
 	}
-	var deleted []string
-	for _, c := range p.changes {
-		if c.Kind == tree.Delete {
-			deleted = append(deleted, c.Key)
-		}
-	}
+	deleted := deletedKeys(p.changes)
 	obstacle := term.Printable(strings.Replace(now.Stages.Obstacle, rollouts.AdvicePlainApply, advisePlainWrite, 1))
 	lacksRetention := len(deleted) > 0 && !now.Stages.Retained
 	forgets := fmt.Sprintf("it deletes %s, and the store may forget deleted keys while consumers need them", term.CountOf(len(deleted), "key"))
@@ -343,7 +350,7 @@ func (p *preparation) warnOfDropped(a *cli.App) {
 
 // continueStages takes over the stages of a pipeline that has died. The same consumers stay admitted.
 func (p *preparation) continueStages(ctx context.Context) error {
-	dead, err := readRecord(ctx, p.client, p.prefix)
+	dead, _, err := readRecord(ctx, p.client, p.prefix)
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/fencekv/fencekv/internal/state/history"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
 	"github.com/fencekv/fencekv/internal/state/rollouts/records"
-	"github.com/fencekv/fencekv/internal/text/jsonerror"
 )
 
 var (
@@ -45,7 +44,7 @@ func (r *recorder) writeRecord(ctx context.Context, record *records.Record) (uin
 // markUntested lets a status say why the rollout is stuck, and keeps the leader from continuing it. It changes the
 // stored record, and not that of the pipeline, which may already have the next stage. s is the last status.
 func (r *recorder) markUntested(ctx context.Context, s *wire.RolloutStatus) error {
-	record, err := readRecord(ctx, r.client, r.prefix)
+	record, _, err := readRecord(ctx, r.client, r.prefix)
 	if err != nil || record.Token != r.token {
 		return err
 	}
@@ -54,18 +53,17 @@ func (r *recorder) markUntested(ctx context.Context, s *wire.RolloutStatus) erro
 	return err
 }
 
-// readRecord returns the stored record of a prefix.
-func readRecord(ctx context.Context, c *cli.Caller, prefix string) (*records.Record, error) {
+// readRecord returns the stored record of a prefix, and the revision of its value.
+func readRecord(ctx context.Context, c *cli.Caller, prefix string) (*records.Record, uint64, error) {
 	stored, err := c.Get(ctx, rollouts.RecordKey(prefix))
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	var record records.Record
-	if err := jsonerror.Unmarshal(stored.Value, &record); err != nil {
-		return nil, fmt.Errorf("read %s: %w", stored.Key, err)
+	record := records.Decode(stored.Value, stored.Revision)
+	if record == nil {
+		return nil, 0, fmt.Errorf("%s is not the record of a rollout", stored.Key)
 	}
-	record.Stored(stored.Revision)
-	return &record, nil
+	return record, stored.Revision, nil
 }
 
 // writeBack writes the undo, unless any key of the tree has changed since the rollout began. The token

@@ -4,13 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
 	"github.com/fencekv/fencekv/internal/state/steering"
 )
 
@@ -20,60 +22,26 @@ import (
 //     change, so a new one on top would give the stuck values to everybody.
 //  2. It has the same change, but that rollout can never pass. See hasFailedForGood.
 //  3. It has resumed such a rollout, and has seen its change fail. See steering.Abort.
-//  4. It has a new change and --unattended, and the leader is about to undo the stuck one. See displacesUndo.
+//  4. It has a new change, and the leader is about to undo the stuck one. See displacesUndo.
+//  5. It reverts a stuck change, and only an undo has space for that. See ExcuseRevert.
 //
-// It finds that out under the lock, and aborts after it has released the lock. The route then needs no admin right,
-// and plans don't take its writes for hotfixes.
+// The abort runs under the token of apply, so nobody can come between it and the new change. Its request ID tells
+// plans that it is no hotfix.
 
 // TakeOverFlag is no setting of a target, because it says what a job may do to the rollouts of others.
 const TakeOverFlag = "take-over"
 
-// abortWait is how long an abort waits for the lock. Another apply may hold that while it looks at the rollout.
-const abortWait = 5 * time.Second
-
-// abortDue ends the work under the lock, and says what must follow.
-type abortDue struct {
-	follow func(context.Context) error
-}
-
-func (*abortDue) Error() string { return "the rollout must be aborted" }
-
-// WithToken is cli.App.WithToken for work that calls Run. It finishes what a take-over can't do under the lock.
-// If the work starts a run of --run, WithToken records its end.
-func WithToken(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, f *plans.Flags, work func(context.Context, uint64) error) error {
-	var due *abortDue
-	err := a.WithToken(ctx, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error {
-		err := work(ctx, token)
-		if !errors.As(err, &due) {
-			f.Run.End(ctx, a, c, prefix, err)
-		}
-		return err
-	})
-	if due != nil {
-		err = due.follow(ctx)
-		f.Run.EndUnlocked(ctx, a, c, prefix, err)
-	}
-	return err
-}
-
-// CompleteTakeOver returns an error if the command could never take over. A job should learn that before an incident.
-func (r *Flags) CompleteTakeOver(a *cli.App, f *plans.Flags) error {
+// CompleteTakeOver must follow Complete.
+func (r *Flags) CompleteTakeOver(a *cli.App, f *plans.Flags) {
 	r.hasToken = a.Flags.Token != 0
-	isTyped := r.flags.Changed(TakeOverFlag) || r.flags.Changed(UnattendedFlag)
-	if r.hasToken && !isTyped {
-		r.takesOver = false
-	}
-	if !r.On || !r.takesOver {
-		return nil
-	}
-	if r.hasToken {
-		return errors.New(r.nameTakeOver() + " does not go with a fencing token, because an abort needs the lock of the prefix to be free\n" +
-			"Run apply outside fencekv lock, and without --fence-token")
-	}
-	if !r.flags.Changed("wait") { // the lock of a job that was just killed must expire first
+	if r.On && r.takesOver && !r.flags.Changed("wait") { // the lock of a job that was just killed must expire first
 		f.Wait = acceptWait
 	}
-	return nil
+}
+
+// insistsOnTakeOver reports whether the command line has asked for what is otherwise only a default.
+func (r *Flags) insistsOnTakeOver() bool {
+	return r.takesOver && (r.flags.Changed(TakeOverFlag) || r.flags.Changed(UnattendedFlag))
 }
 
 // isStuckInStages reports whether the rollout of exactly this prefix is stuck, and holds consumers back.
@@ -88,13 +56,31 @@ const (
 	ordinary   way = iota // abort nothing first
 	abortFirst            // abort it, and roll out the tree that the plan promises
 	watchAgain            // all consumers have its change, so only watch them, without its past
+	spareCure             // refuse, because an abort would make consumers sick again
 )
 
 func (s *setup) chooseWay(ctx context.Context, now *wire.RolloutStatus) (way, error) {
+	if s.inheritsRollout(now) { // a first run would get no second trial either
+		return ordinary, nil
+	}
+	w, err := s.findWay(ctx, now)
 	switch {
-	case s.displacesUndo(now):
+	case w != abortFirst || !now.Cures || s.insistsOnTakeOver():
+		return w, err
+	case isStuckInStages(now):
+		return spareCure, nil
+	}
+	return ordinary, nil // all consumers have the cure, so the new change can follow it
+}
+
+// findWay is chooseWay without regard to cures.
+func (s *setup) findWay(ctx context.Context, now *wire.RolloutStatus) (way, error) {
+	switch {
+	case now.State != wire.RolloutStuck:
+		return ordinary, nil
+	case s.displacesUndo(now), len(s.changes) > 0 && now.Rollout.Token == s.revertedToken:
 		return abortFirst, nil
-	case !s.mayAbort() || now.State != wire.RolloutStuck || now.Rollout.Stage == nil:
+	case now.Rollout.Stage == nil:
 		return ordinary, nil
 	case len(s.changes) > 0 && s.takesOver && isStuckInStages(now):
 		return abortFirst, nil
@@ -124,43 +110,113 @@ func (s *setup) hasFailedForGood(ctx context.Context) (bool, error) {
 	return now.Stages.Failure != "", nil
 }
 
-// takeOver aborts a stuck rollout, and rolls out the tree that a plan promises. All checks of the plan have passed.
-func (s *setup) takeOver(ctx context.Context, before *wire.RolloutStatus, plan *plans.Plan, f *plans.Flags) error {
-	stuck := before.Rollout
+func (s *setup) refuseToAbortCure(now *wire.RolloutStatus) error {
+	return fmt.Errorf("the stuck rollout of %s has cured some consumers, and an abort would make them fail again. Nothing was changed\n"+
+		"To give that change to all, and then run this again: %s\nTo abort it all the same, add --take-over",
+		term.Printable(s.prefix), trees.EndCommand(s.client, "accept", s.prefix, now.Rollout.Revision))
+}
+
+// ExcuseRevert withdraws a plan's refusal for lack of space if the plan only takes a stuck change back. An abort
+// does that, and may exceed a quota.
+func (r *Flags) ExcuseRevert(ctx context.Context, c *cli.Caller, plan *plans.Plan) {
+	if !plan.LacksOnlySpace() {
+		return
+	}
+	if token, isRevert := r.findReverted(ctx, c, plan); isRevert {
+		plan.Refused, r.revertedToken = nil, token
+	}
+}
+
+// findReverted returns the token of a stuck rollout whose abort would do all that the plan does.
+func (r *Flags) findReverted(ctx context.Context, c *cli.Caller, plan *plans.Plan) (token uint64, isRevert bool) {
+	if !r.On || !r.takesOver {
+		return 0, false
+	}
+	now, err := trees.ReadRollout(ctx, c, plan.Have.Prefix, 1)
+	if err != nil || now.State != wire.RolloutStuck || now.Rollout.Previous == 0 {
+		return 0, false
+	}
+	rest, err := plan.PredictAbort(ctx, now.Rollout.Revision)
+	return now.Rollout.Token, err == nil && len(rest.Changes) == 0
+}
+
+// FreesSpace reports whether a plan must pass even if a quota is full.
+func (r *Flags) FreesSpace(ctx context.Context, c *cli.Caller, plan *plans.Plan) bool {
+	if len(plan.Changes) == plan.Count(tree.Delete) {
+		return len(plan.Changes) > 0
+	}
+	_, isRevert := r.findReverted(ctx, c, plan)
+	return isRevert
+}
+
+// TakeOverQuestion returns what a person must be asked before a take-over by default, or "". It comes before the
+// lock, which would keep on-call and the leader waiting for the answer.
+func (r *Flags) TakeOverQuestion(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.Plan) (string, error) {
+	if !r.On || !r.owesQuestion(a) {
+		return "", nil
+	}
+	s := r.newPreparation(a, c, plan).setup
+	now, err := trees.ReadRollout(ctx, c, s.prefix, 1)
+	if client.CodeOf(err) == wire.CodeForbidden { // then nothing is rolled out either
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	if w, err := s.chooseWay(ctx, &now); err != nil || w != abortFirst {
+		return "", err
+	}
+	stuck := now.Rollout
+	r.askedToken = stuck.Token
+	return term.Printable(fmt.Sprintf("The rollout of revision %d by %s is stuck.", stuck.Revision, stuck.Person.As(stuck.Author))) + "\nAbort it first?", nil
+}
+
+func (r *Flags) owesQuestion(a *cli.App) bool {
+	return !r.insistsOnTakeOver() && !a.Flags.Yes && cli.CanAsk(a)
+}
+
+// takeOver aborts the stuck rollout, and returns the plan that is left. All checks of that plan have passed.
+func (p *preparation) takeOver(ctx context.Context, plan *plans.Plan, f *plans.Flags) (*plans.Plan, error) {
+	stuck := p.status.Rollout
+	if p.owesQuestion(p.app) && p.askedToken != stuck.Token {
+		return nil, &trees.OutdatedError{
+			Prefix: p.prefix,
+			Wrong:  fmt.Sprintf("the rollout of revision %d has got stuck meanwhile, and this run would abort it", stuck.Revision),
+			Advice: "Nothing was applied. Run the command again to be asked about that.",
+		}
+	}
+	if err := plan.CheckCurrent(ctx); err != nil { // a plan that the user has agreed to may be old
+		return nil, err
+	}
+	p.app.Host.OutliveReaders() // the change must follow the abort
 	abortID := plan.AbortID(stuck.Token)
-	s.app.Host.OutliveReaders()                                                     // the change must follow the abort
-	checkRun := func() error { return f.Run.Check(ctx, s.app, s.client, s.prefix) } // a newer run may have had the lock
-	if err := s.abort(ctx, stuck.Token, plans.TakenOverReason, abortID, checkRun); err != nil {
-		return err
+	if err := p.abort(ctx, stuck.Token, stuck.Revision, p.record.Token, plans.TakenOverReason, abortID); err != nil {
+		return nil, err
 	}
-	if f.HasNotes(s.app) {
-		cli.Notef(s.app, "aborted the stuck rollout of revision %d. Its old values are back in the store\n", stuck.Revision)
-		if before.Cures {
-			cli.Notef(s.app, "warning: its change had cured some consumers, so they may fail with the old values\n")
+	if f.HasNotes(p.app) {
+		cli.Notef(p.app, "aborted the stuck rollout of revision %d. Its old values are back in the store\n", stuck.Revision)
+		if p.status.Cures {
+			cli.Notef(p.app, "warning: its change had cured some consumers, so they may fail with the old values\n")
 		}
 	}
-	var isRevert bool
-	err := s.app.WithToken(ctx, s.client, s.prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error {
-		if err := f.Run.Start(ctx, s.app, s.client, s.prefix); err != nil {
-			return err
-		}
-		rest, err := plan.AfterAbort(ctx, abortID)
-		if err != nil {
-			return err
-		}
-		if isRevert = len(rest.Changes) == 0; isRevert {
-			return nil
-		}
-		once := *s.Flags
-		once.takesOver = false
-		err = once.Run(ctx, s.app, s.client, rest, token, f)
-		f.Run.End(ctx, s.app, s.client, s.prefix, err)
-		return err
-	})
-	if err != nil || !isRevert {
-		return err
+	rest, err := plan.AfterAbort(ctx, abortID)
+	if err != nil {
+		return nil, err
 	}
-	return s.awaitRevert(ctx, plan)
+	isPrepared := len(p.changes) > 0 || len(rest.Changes) == 0
+	p.changes = rest.Changes
+	if !isPrepared { // the store could not predict what the abort leaves to do
+		p.record.Replan(len(p.changes), nil)
+		return rest, p.prepare(ctx, rest)
+	}
+	if p.backup, err = readBackup(ctx, p.setup, rest); err != nil {
+		return nil, err
+	}
+	p.record.PlanTree(p.countKeys(rest), p.backup.before.Revision)
+	p.record.Replan(len(p.changes), deletedKeys(p.changes))
+	now, err := trees.ReadRollout(ctx, p.client, p.prefix, 1)
+	p.status = &now
+	return rest, err
 }
 
 // awaitRevert is for a plan that has only taken the stuck change back. There is nothing left to try or to undo.
@@ -178,33 +234,30 @@ func (s *setup) awaitRevert(ctx context.Context, plan *plans.Plan) error {
 
 // abortFailed undoes the change of a rollout that this run has resumed, and returns how the command exits.
 func (p *pipeline) abortFailed(ctx context.Context, t turn) error {
+	p.narrator.announceFailure(t)
+	p.narrator.noteConsumers(ctx)
 	record := t.state.Record
-	always := func() error { return nil } // like an undo, this is right even if a newer run has started
-	if err := p.abort(context.WithoutCancel(ctx), record.Token, t.step.Failure.Reason(), client.NewRequestID(), always); err != nil {
-		if _, isExplained := errors.AsType[*trees.OutdatedError](err); !isExplained {
-			p.narrator.explainFailedUndo(err)
-			p.narrator.warnOfLeader(ctx, err)
-		}
-		return err
+	err := p.abort(context.WithoutCancel(ctx), record.Token, record.Revision, record.Token, t.step.Failure.Reason(), client.NewRequestID()+rollouts.TakeOverMark)
+	if err == nil {
+		return p.awaitOldValues(ctx, t)
 	}
-	return p.awaitOldValues(ctx, t)
+	if !isOutage(err) && p.recorder.noticeEnd(ctx) {
+		return errEnded
+	}
+	p.narrator.explainFailedUndo(err)
+	p.narrator.warnOfLeader(ctx, err)
+	return err
 }
 
-// abort ends the stuck rollout with a token, and writes its old values back. check can stop each try.
-func (s *setup) abort(ctx context.Context, token uint64, reason, requestID string, check func() error) error {
-	end := wire.EndRollout{Token: token, Holder: cli.DefaultHolder(s.app)}
-	for began := time.Now(); ; {
-		if err := check(); err != nil {
-			return err
-		}
-		_, err := cli.Call(ctx, s.client, func(ctx context.Context) (*client.Committed, error) {
-			return s.client.AbortRollout(ctx, s.prefix, end, client.Reason(reason), client.RequestID(requestID))
-		})
-		if client.CodeOf(err) != wire.CodeLockHeld || time.Since(began) > abortWait {
-			return s.explainLostRace(ctx, token, err)
-		}
-		if err := pause(ctx, abortWait/10); err != nil {
-			return err
-		}
+// abort ends the rollout with a token and a revision, and writes its old values back. own is the token of this run.
+func (s *setup) abort(ctx context.Context, token, revision, own uint64, reason, requestID string) error {
+	end := wire.EndRollout{Token: token, Holder: cli.DefaultHolder(s.app), CallerToken: own}
+	_, err := cli.Call(ctx, s.client, func(ctx context.Context) (*client.Committed, error) {
+		return s.client.AbortRollout(ctx, s.prefix, end, client.Reason(reason), client.RequestID(requestID))
+	})
+	if refusal, ok := errors.AsType[*client.Problem](err); ok && refusal.Code == wire.CodeInvalidRequest && refusal.Field == "body" {
+		return fmt.Errorf("apply can't abort a rollout through a node of 0.11.0. Nothing was aborted\nUpgrade the nodes, or run: %s",
+			trees.EndCommand(s.client, "abort", s.prefix, revision))
 	}
+	return err
 }

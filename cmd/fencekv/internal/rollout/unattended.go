@@ -10,7 +10,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/steering"
 )
 
 // UnattendedFlag is no setting of a target either, because it says who watches the job.
@@ -19,13 +18,10 @@ const UnattendedFlag = "unattended"
 // longestBake is how long the leader continues a rollout that makes no step.
 const longestBake = 24 * time.Hour
 
-// mayAbort reports whether a run that resumes a rollout can take its change back.
-func (r *Flags) mayAbort() bool { return !r.hasToken }
-
 // inheritsRollout reports whether the run resumes a rollout that the leader would continue. It takes the leader's
 // place, so it must also take over the duty to undo.
 func (s *setup) inheritsRollout(now *wire.RolloutStatus) bool {
-	return s.mayAbort() && len(s.changes) == 0 && isOrphan(now)
+	return len(s.changes) == 0 && isOrphan(now)
 }
 
 // displacesUndo reports whether the run's change would keep the leader from undoing a blamed one, even if that holds
@@ -119,22 +115,4 @@ func (n *narrator) readEntrusted(ctx context.Context) (*wire.Rollout, error) {
 		return r, nil
 	}
 	return nil, err
-}
-
-// isOvertaken reports whether a resumed run may have lost its lock to somebody else. The store would refuse the undo
-// of a first run then, but not an abort.
-func (p *pipeline) isOvertaken(ctx context.Context, t turn) bool {
-	if t.step.Failure != steering.LockLost && !errors.Is(t.err, errLockLost) {
-		return false
-	}
-	r, _ := p.narrator.readEntrusted(ctx) // without a response, that is not ruled out
-	return r == nil || r.ContinuedBy != ""
-}
-
-// nameTakeOver returns the flag that has asked for a take-over.
-func (r *Flags) nameTakeOver() string {
-	if r.flags.Changed(TakeOverFlag) {
-		return "--" + TakeOverFlag
-	}
-	return "--" + UnattendedFlag
 }

@@ -25,15 +25,22 @@ func (r *Flags) Verify(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.
 	if isUnfinished, err := r.inspect(ctx, a, c, s); err != nil || !isUnfinished {
 		return err
 	}
-	if asks {
-		if err := cli.Confirm(ctx, a, "", "Continue to roll out the last change of "+term.Printable(prefix)+"?"); err != nil {
+	question, err := r.TakeOverQuestion(ctx, a, c, p)
+	if err != nil {
+		return err
+	}
+	if asks && question == "" {
+		question = "Continue to roll out the last change of " + term.Printable(prefix) + "?"
+	}
+	if question != "" {
+		if err := cli.Confirm(ctx, a, "", question); err != nil {
 			return err
 		}
 	}
-	return WithToken(ctx, a, c, prefix, f, func(ctx context.Context, token uint64) error { return r.resume(ctx, a, c, p, token, f) })
+	return a.WithToken(ctx, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error { return r.resume(ctx, a, c, p, token, f) })
 }
 
-// VerifyLocked is Verify for work of WithToken. s comes from ReadToVerify, under the same lock.
+// VerifyLocked is Verify for a caller who has the lock. s comes from ReadToVerify, under the same lock.
 func (r *Flags) VerifyLocked(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.Plan, token uint64, f *plans.Flags, s *wire.RolloutStatus) error {
 	if isUnfinished, err := r.inspect(ctx, a, c, s); err != nil || !isUnfinished {
 		return err

@@ -14,9 +14,6 @@ import (
 // The end of a run is only shown, because the same number applies again in any case. So a failure to record it
 // never changes how apply exits, and the run then counts as interrupted.
 
-// endWait is how long EndUnlocked waits for the lock. Whoever holds that for longer has more urgent work.
-const endWait = 2 * time.Second
-
 // End records how the run has ended. ctx is that of the work under the lock, and outcome is its result.
 func (r *Run) End(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, outcome error) {
 	if r.record == nil {
@@ -28,21 +25,6 @@ func (r *Run) End(ctx context.Context, a *cli.App, c *cli.Caller, prefix string,
 	lock, err := c.LockDetail(ctx, prefix)
 	if err == nil && lock.Token == lease.Token() {
 		err = jobs.End(ctx, store{c.Client, lease.Token()}, prefix, r.ended(outcome))
-	}
-	r.forget(a, outcome, err)
-}
-
-// EndUnlocked is End for a run that has released its lock, and has not recorded an end yet.
-func (r *Run) EndUnlocked(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, outcome error) {
-	if r.record == nil {
-		return
-	}
-	ctx = context.WithoutCancel(ctx)
-	value, _, err := jobs.Read(ctx, store{client: c.Client}, prefix)
-	if stored, _ := jobs.Parse(value); r.isNewest(stored) {
-		err = a.WithToken(ctx, c, prefix, endWait, "", func(ctx context.Context, token uint64) error {
-			return jobs.End(ctx, store{c.Client, token}, prefix, r.ended(outcome))
-		})
 	}
 	r.forget(a, outcome, err)
 }

@@ -1,12 +1,13 @@
 // Package runs keeps an old run of CI from applying its files after a newer one. It uses the record and the rule
-// of lock --run, which package jobs has. But apply may take its lock more than once, and it repeats a run that is
-// done, because that changes only what differs from its files.
+// of lock --run, which package jobs has. But apply repeats a run that is done, because that changes only what
+// differs from its files.
 package runs
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/jobs"
 )
@@ -25,7 +27,7 @@ type Run struct {
 	number uint64
 	force  bool
 
-	record  *jobs.Record // as the latest Start wrote it; nil before that, and after End
+	record  *jobs.Record // as Start wrote it; nil before that, and after End
 	started time.Time    // by our clock, which only measures the length of the run
 }
 
@@ -45,11 +47,11 @@ func ExitOlder(a *cli.App, problem string) error {
 
 // Define adds --run and --force-run to cmd.
 func (r *Run) Define(cmd *cobra.Command) {
-	cmd.Flags().Func("run", "the `number` of this run of CI; change nothing and exit with 121 if a higher one has started", func(text string) (err error) {
+	cmd.Flags().Func("run", "the `number` of the commit, such as git rev-list --count HEAD; change nothing and exit with 121 if a higher one has started", func(text string) (err error) {
 		r.number, err = ParseNumber(text)
 		return err
 	})
-	cmd.Flags().BoolVar(&r.force, "force-run", false, "with --run, apply whatever the record of the runs says, and make this the newest run")
+	cmd.Flags().BoolVar(&r.force, "force-run", false, "with --run, apply whatever the record of the runs says, and make this the newest run; never put it into a pipeline")
 }
 
 // Complete checks the flags after they are parsed.
@@ -79,9 +81,10 @@ func (r *Run) Check(ctx context.Context, a *cli.App, c *cli.Caller, prefix strin
 	return explain(a, err)
 }
 
-// Start compares the number and records it. Call it each time that cli.App.WithToken has taken the lock, before
-// any other write, and with the context of the work.
-func (r *Run) Start(ctx context.Context, a *cli.App, c *cli.Caller, prefix string) error {
+// Start compares the number and records it. Call it once cli.App.WithToken has taken the lock, before any other
+// write, and with the context of the work. If the record has no space and freesSpace returns true, the run starts all
+// the same, and only End records it.
+func (r *Run) Start(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, freesSpace func() bool) error {
 	if !r.IsGiven() {
 		return nil
 	}
@@ -99,21 +102,18 @@ func (r *Run) Start(ctx context.Context, a *cli.App, c *cli.Caller, prefix strin
 			return nil, err
 		}
 		next = jobs.Started(before, jobs.Run{Number: r.number, Holder: granted.Holder, Token: granted.Token, StartedAt: at}, 0)
-		if r.isNewest(before) { // the same attempt continues with another token
-			next.Newest.Attempt = before.Newest.Attempt
-		}
 		return next, nil
 	})
-	if err != nil {
+	if isExcused := lacksSpace(err) && freesSpace(); err != nil && !isExcused {
 		return explain(a, err)
 	}
 	r.record, r.started = next, started
-	r.force = false // a run that starts while the lock is free is really newer
 	return nil
 }
 
-func (r *Run) isNewest(stored *jobs.Record) bool {
-	return r.record != nil && stored != nil && stored.Newest.Token == r.record.Newest.Token
+func lacksSpace(err error) bool {
+	refusal, ok := errors.AsType[*client.Problem](err)
+	return ok && slices.Contains([]string{fsm.LimitSize, fsm.LimitQuotaBytes, fsm.LimitQuotaKeys}, refusal.Limit)
 }
 
 // compare returns the record, or the reason why the run can't start.

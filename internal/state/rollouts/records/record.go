@@ -63,6 +63,16 @@ func (r *Record) Encode() []byte {
 	return value
 }
 
+// Decode returns the record in a value of a revision, or nil if that is no record.
+func Decode(value []byte, revision uint64) *Record {
+	var r Record
+	if json.Unmarshal(value, &r) != nil || !r.IsValid() {
+		return nil
+	}
+	r.Stored(revision)
+	return &r
+}
+
 // IsOpen reports whether the record has no end. Its rollout is then running, stuck or superseded.
 func (r *Record) IsOpen() bool {
 	return r.StoredPhase == wire.PhaseRolling || r.StoredPhase == wire.PhaseBaking
@@ -81,6 +91,14 @@ func Begin(holder string, token uint64, changes int, reason string) Record {
 // PlanTree notes how many keys the run leaves, and a revision with the keys before the change. That is 0 if an abort
 // must write nothing back.
 func (r *Record) PlanTree(keys int, previous uint64) { r.Keys, r.Previous = keys, previous }
+
+// Replan is for a run whose change has become known exactly. deleted is as for PlanStages.
+func (r *Record) Replan(changes int, deleted []string) {
+	r.Changes = int64(changes)
+	if r.Stages != nil {
+		r.Stages.Deleted = deleted
+	}
+}
 
 // InheritReason is for a run that only watches the change of a stuck rollout.
 func (r *Record) InheritReason(reason string) { r.Reason = reason }
