@@ -52,13 +52,29 @@ func (g *Gate) Read(ctx context.Context, read func(context.Context) (*Tree, erro
 	ctx = traffic.With(ctx, traffic.Prompt)
 	for range treeTries {
 		if t, err = read(ctx); err == nil {
-			t, err = g.ask(ctx, t, nil)
+			t, err = g.askFirst(ctx, t)
 		}
 		if !errors.Is(err, errOutdated) {
 			break
 		}
 	}
 	return t, err
+}
+
+// askFirst waits out the seconds after a restore, in which the store can't tell a starting program from a running one.
+func (g *Gate) askFirst(ctx context.Context, t *Tree) (*Tree, error) {
+	for {
+		usable, err := g.ask(ctx, t, nil)
+		p, _ := errors.AsType[*Problem](err)
+		if p == nil || p.Code != wire.CodeCompacted || p.RemainingMs == 0 {
+			return usable, err
+		}
+		select {
+		case <-time.After(time.Duration(p.RemainingMs) * time.Millisecond):
+		case <-ctx.Done():
+			return nil, err
+		}
+	}
 }
 
 // admissionWait is the length of a long poll. Proxies take a longer silence for a failure of the node.

@@ -44,7 +44,7 @@ func (w *world) sicken(c *fleetChange) {
 	c.sickens, c.failsAfter = true, drawFrom(w, atStart, afterAWhile, afterAWhile)
 }
 
-// drawSickeningValue may have a broken machine too. Without a rollout the value reaches all, and needs a correction.
+// drawSickeningValue may have a broken machine too. Without a rollout the value needs a correction.
 func (w *world) drawSickeningValue() {
 	s := w.drawCheckedFleet()
 	w.pass(checkInterval) // reports that only raise the revision may come late
@@ -56,7 +56,7 @@ func (w *world) drawSickeningValue() {
 		bad := w.change(&fleetChange{layer: c.layer, name: c.name, method: "put", sickens: true, failsAfter: c.failsAfter})
 		w.drawPause(2 * healthyWithin)
 		c.sickens, c.failsAfter, c.corrects = false, never, true
-		w.awaitSickness(bad.layer)
+		w.awaitSickness(bad)
 	case 1:
 		c.method = "rollout"
 	case 2, 3:
@@ -202,11 +202,12 @@ func (w *world) drawCorrectionInOutage() {
 	w.ends(&w.outage, "the database is back")
 }
 
-// awaitSickness waits until all consumers of a prefix are shown as sick.
-func (w *world) awaitSickness(prefix string) {
+// awaitSickness waits until all consumers are shown as sick, except for those that a canary has spared.
+func (w *world) awaitSickness(bad *fleetChange) {
 	for end := time.Now().Add(2 * healthyWithin); ; time.Sleep(checkInterval) {
-		v := w.look(prefix)
-		if !slices.ContainsFunc(v.Consumers, func(c wire.Consumer) bool { return !c.Sick }) {
+		v := w.look(bad.layer)
+		isSpared := func(c wire.Consumer) bool { return bad.failsAfter == atStart && c.State == wire.ConsumerWaiting }
+		if !slices.ContainsFunc(v.Consumers, func(c wire.Consumer) bool { return !c.Sick && !isSpared(c) }) {
 			return
 		}
 		if time.Now().After(end) {

@@ -39,7 +39,10 @@ const (
 	falseCure          exception = "False cure"
 )
 
-var allExceptions = []exception{unprovenCure, sharedCure, brokenCanary, unreportedSickness, noRecovery, stuckCure, crashLoop, inheritedFailure, falseCure}
+var allExceptions = []exception{
+	unprovenCure, sharedCure, brokenCanary, unreportedSickness, noRecovery, stuckCure, crashLoop, inheritedFailure, falseCure,
+	lateFailure, writeInOutage, lostCanary, startInRestore, undoneFix, failedCanary,
+}
 
 const (
 	noticedWithin = 20 * time.Second                           // three checks have failed by then

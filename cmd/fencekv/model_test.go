@@ -46,6 +46,14 @@ func TestModelOfFleet(t *testing.T) {
 		if seed%8 == 0 && seed > 8 {
 			t.Run(fmt.Sprint("flaky-", seed), func(t *testing.T) { inWorld(t, seed, 1, (*world).drawFlakyChecks) })
 		}
+		if seed%3 == 0 {
+			t.Run(fmt.Sprint("writes-", seed), func(t *testing.T) {
+				inWorld(t, seed, 1, func(w *world) {
+					writeStories[int(seed/3)%len(writeStories)](w)
+					w.recover()
+				})
+			})
+		}
 		if seed%4 == 1 {
 			t.Run(fmt.Sprint("health-", seed), func(t *testing.T) {
 				inWorld(t, seed, 1, func(w *world) {

@@ -37,6 +37,7 @@ import (
 //	model_unattended_test.go  drawn merges whose jobs and leaders are killed or paused, and the checks for them
 //	model_reruns_test.go      values that are written again after their undo, and the checks for them
 //	model_flapping_test.go    drawn values and accidents that fail only some health checks
+//	model_canary_test.go      drawn edits, rollbacks and restores of services with a health check, and the checks for them
 //	model_outcomes_test.go    the checks that know only what happens to the services
 
 const sharedLayer = "cfg/defaults/"

@@ -1294,9 +1294,9 @@ paths:
       x-traits: [Ordinary]
       x-values: true
       description: >-
-        Needs the right `read` on each layer. Changes that a rollout in stages holds back are left
-        out before the layers are merged. So are keys that expire, and the records of jobs. The
-        status is 404 if a layer has no others, and is not optional.
+        Needs the right `read` on each layer. Changes that a rollout in stages or a canary holds
+        back are left out before the layers are merged. So are keys that expire, and the records of
+        jobs. The status is 404 if a layer has no others, and is not optional.
       parameters:
         - name: layer
           in: query
@@ -1456,7 +1456,9 @@ paths:
       x-values: true
       description: >-
         A consumer that takes part in stages asks this before it uses keys that it has read. Needs
-        the right `read` on all keys with each prefix.
+        the right `read` on all keys with each prefix. After `compacted`, keep your values, and ask
+        again. If that has `remainingMs`, a restore has just ended all reports, and a program that is
+        starting should ask again after that time.
       parameters:
         - name: prefix
           in: query

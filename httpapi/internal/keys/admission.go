@@ -2,6 +2,7 @@ package keys
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -12,6 +13,8 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/internal/view"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/canaries"
+	"github.com/fencekv/fencekv/internal/state/history"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
@@ -28,10 +31,11 @@ type admissionQuery struct {
 // admission is the answer to an admissionQuery.
 type admission struct {
 	*rollouts.Admission
-	canary bool
+	canary  bool
+	verdict canaryVerdict
 }
 
-// GetAdmission says which of its keys a consumer must not use yet, because of rollouts in stages.
+// GetAdmission says which of its keys a consumer must not use yet, because of a rollout in stages or a canary.
 func (s *Watches) GetAdmission(w http.ResponseWriter, c *call.Call) error {
 	q, err := readAdmissionQuery(c)
 	if err != nil {
@@ -43,7 +47,9 @@ func (s *Watches) GetAdmission(w http.ResponseWriter, c *call.Call) error {
 	}
 	var a admission
 	isKnown := func(state *fsm.State) bool {
-		a, err = q.admit(state)
+		if a, err = q.admit(state); err == nil && !a.Outdated {
+			err = a.obey(state, &q, s.canaryVerdict(c, state, q.prefixes, q.consumer, canaries.MayRun))
+		}
 		return err == nil && !a.Outdated && slices.Equal(a.Held, q.held) && (a.canary || !q.canary)
 	}
 	send := func(state *fsm.State, read wire.Read) error {
@@ -58,6 +64,7 @@ func (s *Watches) GetAdmission(w http.ResponseWriter, c *call.Call) error {
 	return s.longPoll(w, c, poll{
 		wait: q.wait, isKnown: isKnown, send: send,
 		prefixes: func() []string { return a.Records },
+		verdict:  func() canaryVerdict { return a.verdict },
 		concerns: func(change fsm.Change) bool { return slices.Contains(a.Records, change.Key) },
 	})
 }
@@ -71,16 +78,50 @@ func (q *admissionQuery) admit(state *fsm.State) (admission, error) {
 	others, err := rollouts.Admit(state, q.prefixes, q.revision, "")
 	if err == nil && !others.Outdated {
 		own.Records = others.Records
-		return admission{own, len(others.Held) > len(own.Held)}, nil
+		return admission{Admission: own, canary: len(others.Held) > len(own.Held)}, nil
 	}
 	for _, prefix := range q.prefixes { // it isn't known what the others run
 		own.Records = append(own.Records, rollouts.StandingOf(state, prefix, "").DependsOn...)
 	}
-	return admission{own, true}, nil
+	return admission{Admission: own, canary: true}, nil
 }
 
-// heldValuesGone explains the error of rollouts.Admit.
+// obey adds a verdict to what stages admit. It fails like admitLayer.
+func (a *admission) obey(state *fsm.State, q *admissionQuery, v canaryVerdict) (err error) {
+	a.verdict, a.canary = v, a.canary || v.IsUnproven
+	if v.Outdates(state, q.revision) {
+		a.Admission = &rollouts.Admission{Revision: q.revision, Held: []uint64{}, Outdated: true}
+		return nil
+	}
+	if v.MayChange() {
+		a.Records = append(a.Records, q.consumer)
+	}
+	// A consumer that asks again may have read the same keys at a later revision, and would drop an older response.
+	report := state.Entry(q.consumer)
+	asksAgain := q.wait > 0 || report != nil && report.Now.Revision > q.revision
+	if v.takesPart && !v.Waits && asksAgain && rollouts.AreUnchanged(state, q.prefixes, q.revision) {
+		a.Revision = state.Revision()
+	}
+	if v.Hold != nil {
+		a.Held, a.Revision = v.Hold.Held, min(a.Revision, v.Hold.UpTo)
+		a.Previous, err = v.Hold.Previous(state, "")
+	}
+	return err
+}
+
+// heldValuesGone explains an error that says that a consumer must keep values which the store lacks. It returns nil
+// for any other.
 func heldValuesGone(err error) *problem.Problem {
+	if gone, ok := errors.AsType[*canaries.GoneError](err); ok {
+		p := &problem.Problem{Code: wire.CodeCompacted, Detail: err.Error()}
+		if gone.IsBrief {
+			p.Facts.RemainingMs = time.Second.Milliseconds()
+		}
+		return p
+	}
+	if _, ok := errors.AsType[*history.GoneError](err); !ok {
+		return nil
+	}
 	return &problem.Problem{Code: wire.CodeCompacted, Detail: "a rollout in stages holds a change back, but " + err.Error() + ". Accept the rollout, or write these keys again"}
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -16,7 +15,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/history"
+	"github.com/fencekv/fencekv/internal/state/canaries"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
@@ -49,6 +48,7 @@ type configQuery struct {
 // configView is what a caller would get from one state, without the values.
 type configView struct {
 	state    *fsm.State
+	verdict  canaryVerdict
 	contents checksum // names the document
 	tag      uint64   // the ETag
 	held     []uint64
@@ -65,8 +65,8 @@ func (s *Configs) Get(w http.ResponseWriter, c *call.Call) error {
 		return err
 	}
 	err = s.respond(w, c, q)
-	if _, gone := errors.AsType[*history.GoneError](err); gone {
-		return s.countFailure(heldValuesGone(err))
+	if p := heldValuesGone(err); p != nil {
+		return s.countFailure(p)
 	}
 	return err
 }
@@ -96,7 +96,7 @@ func (s *Configs) respond(w http.ResponseWriter, c *call.Call, q *configQuery) e
 	var view *configView
 	look := func(state *fsm.State) (err error) {
 		if view == nil || view.state != state {
-			view, err = s.viewOf(c.Context(), state, q)
+			view, err = s.viewOf(c, state, q)
 		}
 		return err
 	}
@@ -117,6 +117,11 @@ func (s *Configs) respond(w http.ResponseWriter, c *call.Call, q *configQuery) e
 		wait: q.wait, send: send, consumer: q.consumer,
 		isKnown:  func(state *fsm.State) bool { return look(state) == nil && view.isIn(q.known) },
 		concerns: func(change fsm.Change) bool { return q.consumer != "" || mayChangeTree(change) },
+		verdict:  func() canaryVerdict { return view.verdict },
+		skipsQueue: func(state *fsm.State) bool { // the others wait for the canary, and get nothing until then
+			v := s.verdictOf(c, state, q)
+			return v.IsChosen || v.Waits
+		},
 		prefixes: func() []string {
 			watched := view.watched
 			view = nil // a poll must not keep an old state in memory
@@ -125,21 +130,38 @@ func (s *Configs) respond(w http.ResponseWriter, c *call.Call, q *configQuery) e
 	})
 }
 
-// viewOf returns what q gets from state. The error is a *history.GoneError.
-func (s *Configs) viewOf(ctx context.Context, state *fsm.State, q *configQuery) (*configView, error) {
-	v := &configView{state: state, held: []uint64{}, watched: slices.Clone(q.layers)}
+func (s *Configs) verdictOf(c *call.Call, state *fsm.State, q *configQuery) canaryVerdict {
+	life := canaries.Starts
+	if len(q.known.listed) > 0 {
+		life = canaries.Runs
+	}
+	return s.watches.canaryVerdict(c, state, q.layers, q.consumer, life)
+}
+
+// viewOf returns what q gets from state. It fails like admitLayer.
+func (s *Configs) viewOf(c *call.Call, state *fsm.State, q *configQuery) (*configView, error) {
+	v := &configView{state: state, verdict: s.verdictOf(c, state, q), held: []uint64{}, watched: slices.Clone(q.layers)}
+	if v.verdict.MayChange() {
+		v.watched = append(v.watched, q.consumer)
+	}
+	if v.verdict.Waits && !v.verdict.Undoes && len(q.known.listed) > 0 { // whatever it has
+		v.tag = q.known.listed[0]
+		return v, nil
+	}
+	ctx, hold := c.Context(), v.verdict.Hold
+	v.canary = v.verdict.IsUnproven
 	contents := fmt.Append(nil, state.ClusterID(), " ", state.Epoch(), q.origins)
 	var stored []storedKeys
 	for _, prefix := range q.layers {
 		standing := rollouts.StandingOf(state, prefix, q.consumer)
-		layer, err := s.layers.summary(ctx, state, prefix, q.consumer, standing.Excluded)
+		layer, err := s.layers.summary(ctx, state, prefix, q.consumer, standing.Excluded, hold)
 		if err != nil {
 			return nil, err
 		}
 		contents = fmt.Appendf(contents, "%q%x", prefix, layer.contents)
 		if q.consumer != "" {
 			stored = append(stored, layer.stored)
-			v.canary = v.canary || len(standing.DependsOn) > 0 && s.isAhead(ctx, state, prefix, layer)
+			v.canary = v.canary || len(standing.DependsOn) > 0 && s.isAhead(ctx, state, prefix, q.consumer, standing)
 		}
 		v.held = append(v.held, layer.held...)
 		v.watched = append(v.watched, standing.DependsOn...)
@@ -158,10 +180,11 @@ func (s *Configs) viewOf(ctx context.Context, state *fsm.State, q *configQuery) 
 	return v, nil
 }
 
-// isAhead reports whether a consumer's layer differs from that of a caller without a report.
-func (s *Configs) isAhead(ctx context.Context, state *fsm.State, prefix string, own layerSummary) bool {
-	others, err := s.layers.summary(ctx, state, prefix, "", rollouts.StandingOf(state, prefix, "").Excluded)
-	return err != nil || others.contents != own.contents
+// isAhead reports whether stages give a consumer another layer than a caller without a report.
+func (s *Configs) isAhead(ctx context.Context, state *fsm.State, prefix, consumer string, standing rollouts.Standing) bool {
+	own, ownErr := s.layers.summary(ctx, state, prefix, consumer, standing.Excluded, nil)
+	others, err := s.layers.summary(ctx, state, prefix, "", rollouts.StandingOf(state, prefix, "").Excluded, nil)
+	return cmp.Or(ownErr, err) != nil || others.contents != own.contents
 }
 
 // isIn reports whether the caller has v. The tag * stands only for documents.
@@ -173,6 +196,9 @@ func (s *Configs) send(w http.ResponseWriter, c *call.Call, q *configQuery, v *c
 	etag := wire.FormatETag(v.tag)
 	store := w.Header().Get(wire.HeaderStore)
 	revision := v.state.Revision()
+	if hold := v.verdict.Hold; hold != nil {
+		revision = min(revision, hold.UpTo)
+	}
 	if v.isIn(q.known) {
 		c.AnswerHeaders.Set(w.Header(), call.HeaderETag, etag)
 		w.WriteHeader(http.StatusNotModified)
@@ -198,7 +224,7 @@ func (s *Configs) merge(c *call.Call, q *configQuery, v *configView) (*mergedDoc
 		return nil, err
 	}
 	s.watches.Metrics.Configs.Merges.Inc()
-	return mergeLayers(v.state, q, c.Reads)
+	return mergeLayers(v.state, q, v.verdict.Hold, c.Reads)
 }
 
 func (s *Configs) countFailure(p *problem.Problem) error {
@@ -209,7 +235,7 @@ func (s *Configs) countFailure(p *problem.Problem) error {
 func emptyLayer(prefix string, layer layerSummary) *problem.Problem {
 	advice := "Check its name, or declare it optional"
 	if len(layer.held) > 0 {
-		advice = "A rollout in stages still holds its first keys back"
+		advice = "A rollout in stages or a canary still holds its first keys back"
 	}
 	return &problem.Problem{
 		Code: wire.CodeKeyNotFound, Facts: wire.Facts{Resource: prefix},

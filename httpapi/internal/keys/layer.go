@@ -6,6 +6,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/canaries"
 	"github.com/fencekv/fencekv/internal/state/history"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
 	"github.com/fencekv/fencekv/internal/text/document"
@@ -19,9 +20,13 @@ type admittedLayer struct {
 	previous map[string]*fsm.Value // of the keys that are held back; nil for one that didn't exist
 }
 
-// admitLayer returns the tree under prefix for a consumer. The error is a *history.GoneError.
-func admitLayer(state *fsm.State, prefix, consumer string) (*admittedLayer, error) {
+// admitLayer returns the tree under prefix for a consumer. hold may be nil. The error is one for heldValuesGone.
+func admitLayer(state *fsm.State, prefix, consumer string, hold *canaries.Hold) (*admittedLayer, error) {
 	a, err := rollouts.Admit(state, []string{prefix}, state.Revision(), consumer)
+	if err == nil && hold != nil {
+		a.Held = hold.Held
+		a.Previous, err = hold.Previous(state, prefix)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -59,9 +64,9 @@ type storedKeys struct {
 	newest uint64
 }
 
-// summarizeLayer stops at the limit of a document. The error is a *history.GoneError.
-func summarizeLayer(state *fsm.State, prefix, consumer string) (layerSummary, error) {
-	layer, err := admitLayer(state, prefix, consumer)
+// summarizeLayer stops at the limit of a document. It fails like admitLayer.
+func summarizeLayer(state *fsm.State, prefix, consumer string, hold *canaries.Hold) (layerSummary, error) {
+	layer, err := admitLayer(state, prefix, consumer, hold)
 	if err != nil {
 		return layerSummary{}, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fencekv/fencekv/cluster/watch"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/state/canaries"
 )
 
 const (
@@ -35,6 +36,7 @@ type layerCache struct {
 type layerID struct {
 	prefix        string
 	excluded      string // see rollouts.Standing
+	hold          string // see canaries.Hold
 	epoch, erased uint64
 }
 
@@ -49,8 +51,12 @@ func newLayerCache(changes changeSource) *layerCache {
 }
 
 // summary returns the result of summarizeLayer. excluded is that of the consumer's rollouts.Standing.
-func (c *layerCache) summary(ctx context.Context, state *fsm.State, prefix, consumer string, excluded []string) (layerSummary, error) {
-	l := c.entry(layerID{prefix, fmt.Sprintf("%q", excluded), state.Epoch(), state.ErasedIndex()})
+func (c *layerCache) summary(ctx context.Context, state *fsm.State, prefix, consumer string, excluded []string, hold *canaries.Hold) (layerSummary, error) {
+	id := layerID{prefix: prefix, excluded: fmt.Sprintf("%q", excluded), epoch: state.Epoch(), erased: state.ErasedIndex()}
+	if hold != nil {
+		id.hold = fmt.Sprint(hold.Held, hold.UpTo)
+	}
+	l := c.entry(id)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	revision := state.Revision()
@@ -58,7 +64,7 @@ func (c *layerCache) summary(ctx context.Context, state *fsm.State, prefix, cons
 		l.to = max(l.to, revision)
 		return l.summary, nil
 	}
-	summary, err := summarizeLayer(state, prefix, consumer)
+	summary, err := summarizeLayer(state, prefix, consumer, hold)
 	if err == nil && revision > l.to {
 		l.summary, l.from, l.to = summary, revision, revision
 	}

@@ -26,6 +26,10 @@ type poll struct {
 	concerns func(fsm.Change) bool // a change under them may be news
 	isKnown  func(*fsm.State) bool // the caller has what the state would give it
 	send     func(*fsm.State, wire.Read) error
+
+	// These are nil unless the caller is a consumer.
+	verdict    func() canaryVerdict  // of the last isKnown
+	skipsQueue func(*fsm.State) bool // it needs no place among the deliveries
 }
 
 func only(prefix string) func() []string {
@@ -60,7 +64,7 @@ func (s *Watches) longPoll(w http.ResponseWriter, c *call.Call, q poll) error {
 			}
 		}
 		state, read, err := s.States.Read(w, c)
-		if err == nil && q.consumer != "" && woken && !over {
+		if err == nil && q.consumer != "" && woken && !over && !q.skipsQueue(state) {
 			s.Gate.BeginDelivery(ctx, c.Who.Principal, q.consumer)
 			state, read, err = s.States.Refresh(w, c, read) // the change may have been undone meanwhile
 		}
@@ -89,17 +93,17 @@ func (q keyQuery) currentRevision(state *fsm.State) uint64 {
 // waitForChange waits until there may be news for q after a revision, or the caller may not read
 // any more. At an outdated node, any key may have changed. It returns false if the wait is over.
 func (s *Watches) waitForChange(ctx context.Context, c *call.Call, q poll, after uint64, expired <-chan time.Time) bool {
-	var watchers []*watch.Watcher
-	for _, prefix := range q.prefixes() {
-		watcher, err := s.Node.Watch(ctx, prefix, after)
-		if err != nil {
-			return true // there was a restore, or too many changes
-		}
-		defer watcher.Close()
-		if len(watchers) > 0 {
-			watcher.ShareReady(watchers[0])
-		}
-		watchers = append(watchers, watcher)
+	var verdict canaryVerdict
+	if q.verdict != nil {
+		verdict = q.verdict()
+	}
+	if verdict.service != nil {
+		defer verdict.service.await()()
+	}
+	watchers, err := s.watchAll(ctx, q.prefixes(), after)
+	defer closeAll(watchers)
+	if err != nil {
+		return true // there was a restore, or too many changes
 	}
 	ageCheck := time.NewTimer(s.untilAgeCheck())
 	defer ageCheck.Stop()
@@ -112,6 +116,8 @@ func (s *Watches) waitForChange(ctx context.Context, c *call.Call, q poll, after
 		}
 		select {
 		case <-expired:
+		case <-verdict.news:
+			return true
 		case <-ageCheck.C:
 			if s.checkAge() != nil {
 				return true
@@ -126,6 +132,27 @@ func (s *Watches) waitForChange(ctx context.Context, c *call.Call, q poll, after
 		case <-ctx.Done():
 			return false
 		}
+	}
+}
+
+// watchAll returns watchers that share the Ready channel of the first. Close them also after an error.
+func (s *Watches) watchAll(ctx context.Context, prefixes []string, after uint64) (watchers []*watch.Watcher, err error) {
+	for _, prefix := range prefixes {
+		watcher, err := s.Node.Watch(ctx, prefix, after)
+		if err != nil {
+			return watchers, err
+		}
+		if len(watchers) > 0 {
+			watcher.ShareReady(watchers[0])
+		}
+		watchers = append(watchers, watcher)
+	}
+	return watchers, nil
+}
+
+func closeAll(watchers []*watch.Watcher) {
+	for _, watcher := range watchers {
+		watcher.Close()
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/canaries"
 	"github.com/fencekv/fencekv/internal/state/history"
 	"github.com/fencekv/fencekv/internal/text/document"
 )
@@ -25,13 +26,12 @@ type mergedDocument struct {
 	reads  call.Reads // the audited keys that it shows
 }
 
-// mergeLayers returns the document for q. audited is nil if the node audits no reads. The error is a
-// *history.GoneError.
-func mergeLayers(state *fsm.State, q *configQuery, audited *call.Reads) (*mergedDocument, error) {
+// mergeLayers returns the document for q. audited is nil if the node audits no reads. It fails like admitLayer.
+func mergeLayers(state *fsm.State, q *configQuery, hold *canaries.Hold, audited *call.Reads) (*mergedDocument, error) {
 	layers := make([][]document.Key, len(q.layers))
 	values := map[string]*fsm.Value{} // of the last layer that has each name
 	for i, prefix := range q.layers {
-		layer, err := admitLayer(state, prefix, q.consumer)
+		layer, err := admitLayer(state, prefix, q.consumer, hold)
 		if err != nil {
 			return nil, err
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/canaries"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
@@ -31,6 +32,8 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 		return err
 	}
 	status := h.RolloutStatus(c.Context(), state, c.Who, rollouts.Query{Prefix: prefix, Limit: limit, Stages: stages})
+	homes := rollouts.Query{Prefix: prefix, Index: &h.reports, Written: writtenReports(c.Context(), h.Watches.Node)}.Homes
+	canaries.AddToStatus(state, status, homes, h.Access.Clock.Now(), func(key string) bool { return state.Allows(c.Who, fsm.RightRead, key) })
 	list := call.JsonList{Call: c}
 	for _, consumer := range status.Consumers {
 		if err := list.Add(consumer); err != nil {
@@ -39,7 +42,7 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 	}
 	status.Consumers, status.Read = []wire.Consumer{}, read
 	status.Unseen, status.MoreUnseen = h.Unseen.List(state, c.Who, prefix)
-	if len(status.Causes)+len(status.Unseen) > 0 {
+	if len(status.Causes)+len(status.Canaries)+len(status.Unseen) > 0 {
 		if err := list.Reserve(list.Bytes + len(call.AppendJSON(nil, status))); err != nil {
 			return err
 		}
@@ -105,6 +108,7 @@ func (h *Handlers) ListRollouts(w http.ResponseWriter, c *call.Call) error {
 	page.Causes = causes
 	page.Unseen, page.MoreUnseen = h.Unseen.List(state, c.Who, "")
 	page.Trees, page.MoreTrees = trees[:min(limit, len(trees))], int64(max(0, len(trees)-limit))
+	canaries.AddToTrees(state, page.Trees, h.Access.Clock.Now(), mayRead)
 	if err := list.Reserve(list.Bytes + len(call.AppendJSON(nil, page))); err != nil {
 		return err
 	}

@@ -43,6 +43,8 @@ type Watches struct {
 	Metrics *metrics.Set
 
 	Draining context.Context // ends with Handler.Drain
+
+	canaries canaryCache
 }
 
 // start counts a watch or long poll until the end of the call.

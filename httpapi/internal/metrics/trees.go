@@ -5,6 +5,7 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/internal/expiry"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/canaries"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
@@ -17,6 +18,7 @@ var (
 	changeState   = prometheus.NewDesc("fencekv_change_state", "1 for the state of the newest change of a followed prefix, and 0 for the others.", []string{"prefix", "state"}, nil)
 	continued     = prometheus.NewDesc("fencekv_change_continued", "1 for a prefix whose rollout a node continues, because its pipeline is gone.", []string{"prefix"}, nil)
 	consumers     = prometheus.NewDesc("fencekv_consumers", "Consumers of a prefix. Those that lag also count as trying or waiting.", []string{"prefix", "state"}, nil)
+	canaryWaiting = prometheus.NewDesc("fencekv_canary_waiting", "Consumers of a prefix that keep their values until a canary is healthy, by its state: waiting, trying, failing, refused or lost.", []string{"prefix", "state"}, nil)
 	refusalCauses = prometheus.NewDesc("fencekv_refusal_causes", "Causes for which consumers fail: found in a change of the prefix, or unclear for its consumers.", []string{"prefix", "state"}, nil)
 	sickCauses    = prometheus.NewDesc("fencekv_sickness_causes", "Those of fencekv_refusal_causes whose consumers all run, and fail their health checks.", []string{"prefix", "state"}, nil)
 )
@@ -26,7 +28,7 @@ type treeCollector struct{ node Node }
 
 // Describe implements prometheus.Collector.
 func (treeCollector) Describe(to chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{rolloutCache, followedTrees, changeState, continued, consumers, refusalCauses, sickCauses} {
+	for _, desc := range []*prometheus.Desc{rolloutCache, followedTrees, changeState, continued, consumers, canaryWaiting, refusalCauses, sickCauses} {
 		to <- desc
 	}
 }
@@ -34,7 +36,8 @@ func (treeCollector) Describe(to chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (c treeCollector) Collect(to chan<- prometheus.Metric) {
 	s, _ := c.node.Stale()
-	trees, causes := rollouts.Trees(s, expiry.ClockOf(c.node).Now(), func(string) bool { return true })
+	now, readsAll := expiry.ClockOf(c.node).Now(), func(string) bool { return true }
+	trees, causes := rollouts.Trees(s, now, readsAll)
 	to <- prometheus.MustNewConstMetric(followedTrees, prometheus.GaugeValue, float64(len(trees)))
 	to <- prometheus.MustNewConstMetric(rolloutCache, prometheus.GaugeValue, float64(rollouts.CacheBytes()))
 	counted, sick := map[[2]string]float64{}, map[[2]string]float64{}
@@ -51,7 +54,12 @@ func (c treeCollector) Collect(to chan<- prometheus.Metric) {
 	for labels, n := range counted {
 		to <- prometheus.MustNewConstMetric(refusalCauses, prometheus.GaugeValue, n, labels[:]...)
 	}
-	for _, t := range trees[:min(len(trees), maxTrees)] {
+	trees = trees[:min(len(trees), maxTrees)]
+	canaries.AddToTrees(s, trees, now, readsAll)
+	for _, t := range trees {
+		for state, n := range countWaiting(t.Canaries) {
+			to <- prometheus.MustNewConstMetric(canaryWaiting, prometheus.GaugeValue, n, t.Prefix, state)
+		}
 		if t.ContinuedBy != "" { // only what needs a person is stuck
 			t.State = wire.RolloutRolling
 		}
@@ -69,4 +77,16 @@ func (c treeCollector) Collect(to chan<- prometheus.Metric) {
 			to <- prometheus.MustNewConstMetric(consumers, prometheus.GaugeValue, float64(n), t.Prefix, state)
 		}
 	}
+}
+
+// countWaiting returns how many consumers wait, by the state of their canary.
+func countWaiting(all []wire.Canary) map[string]float64 {
+	waiting := map[string]float64{}
+	for _, c := range all {
+		if c.State == wire.ConsumerTrying && c.Failing {
+			c.State = "failing"
+		}
+		waiting[c.State] += float64(c.Waiting)
+	}
+	return waiting
 }

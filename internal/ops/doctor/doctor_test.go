@@ -213,6 +213,20 @@ func TestSicknessIsNoRefusal(t *testing.T) {
 	}
 }
 
+// If this fails, doctor is silent while a service waits for a canary that has failed, or warns of one that warms up.
+func TestFailedCanaryIsNamed(t *testing.T) {
+	failed := []string{`The canary of "app/" has failed. Consumers that wait with their previous values: 3.`}
+	for state, want := range map[string][]string{"trying": nil, "failing": nil, "refused": failed, "lost": failed} {
+		nodes := healthy(time.Now())
+		measures(fmt.Sprintf(`canary_waiting{prefix="app/",state=%q} 3`, state))(&nodes[0])
+		var c Check
+		checkChanges(&c, &facts{seen: nodes[:1]})
+		if diff := cmp.Diff(want, c.Findings); diff != "" {
+			t.Errorf("a canary that is %s (-want +got):\n%s", state, diff)
+		}
+	}
+}
+
 func measures(lines ...string) func(*node) {
 	var types string
 	for _, line := range lines {

@@ -33,6 +33,14 @@ func checkChanges(c *Check, f *facts) string {
 	}
 	warnOfCauses("found", "A consumer has refused a change of %q.", "A consumer fails its health check after a change of %q.")
 	warnOfCauses("unclear", "A consumer of %q doesn't work with its keys, and the cause is not known.", "A consumer of %q fails its health check.")
+	for _, state := range []string{wire.ConsumerRefused, wire.ConsumerLost} {
+		waiting := s.byPrefix("canary_waiting", state)
+		for _, prefix := range slices.Sorted(maps.Keys(waiting)) {
+			c.add(Warn, "Run `fencekv rollout status PREFIX/`. It names the canary, and says what is safe to undo. If the values are good, `fencekv rollout accept PREFIX/` gives them to all.",
+				"The canary of %q has failed. Consumers that wait with their previous values: %d.", prefix, waiting[prefix])
+			f.needs(showRollout, folderOf(prefix))
+		}
+	}
 	for _, prefix := range slices.Sorted(maps.Keys(refused)) {
 		switch {
 		case refused[prefix] > 0 && hasCauses: // it may only follow the prefix that is to blame
@@ -53,6 +61,9 @@ func checkChanges(c *Check, f *facts) string {
 	}
 	if s["fencekv_followed_trees"] == nil {
 		return "These builds don't report on changes."
+	}
+	if failing := s.byPrefix("canary_waiting", "failing"); len(failing) > 0 {
+		return fmt.Sprintf("The canary of %q has not passed its health check yet, and the others wait. It may be warming up.", slices.Min(slices.Collect(maps.Keys(failing))))
 	}
 	if len(continued) > 0 {
 		return fmt.Sprintf("Nobody has to act. Rollouts that a node continues, because their pipeline is gone: %d.", len(continued))

@@ -105,6 +105,7 @@ func checkTable(t *testing.T, scraped []series) {
 	served["fencekv_sickness_causes"] = true   // or is sick
 	served["fencekv_unseen_principals"] = true // or may not report
 	served["fencekv_change_continued"] = true  // or while a node continues a rollout
+	served["fencekv_canary_waiting"] = true    // or while consumers wait for a canary
 	histogramPart := regexp.MustCompile(`_(bucket|sum|count)$`)
 	for _, s := range scraped {
 		if strings.HasPrefix(s.name(), "fencekv_") {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/canaries"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
@@ -19,6 +20,7 @@ type service struct {
 	layers     []string
 	json       string
 	keepsLease bool
+	obeys      bool // it has a health check, and waits for canaries
 }
 
 // process is one life of a consumer. It reports by the rules of client.Reporter.
@@ -35,6 +37,7 @@ func (w *world) declareService(s *step) {
 	as, _ := s.take("as")
 	v := &service{principal: cmp.Or(as, name), layers: s.args[1:], json: s.json}
 	_, v.keepsLease = s.take("keeps-lease")
+	_, v.obeys = s.take("canaries")
 	if len(v.layers) == 0 {
 		v.layers = []string{"cfg/" + name + "/"}
 	}
@@ -64,7 +67,7 @@ func (w *world) start(name string) *process {
 		v := w.serviceOf(name)
 		p := &process{service: v, key: wire.RolloutPrefix + v.layers[len(v.layers)-1] + wire.ConsumerInfix, read: w.s.Revision()}
 		p.key += time.Now().Format("150405.000-") + w.newID()
-		p.last = wire.ConsumerReport{Prefixes: v.layers, StartedMs: time.Now().UnixMilli(), Stages: true}
+		p.last = wire.ConsumerReport{Prefixes: v.layers, StartedMs: time.Now().UnixMilli(), Stages: true, HasCheck: v.obeys}
 		p.last.Name, _, _ = strings.Cut(name, "/")
 		w.override(&p.last, v.json)
 		w.processes[name] = p
@@ -91,6 +94,15 @@ func (w *world) admission(p *process, with string) *rollouts.Admission {
 	}
 	a, err := rollouts.Admit(w.s, p.layers, revision, p.key)
 	w.check(err)
+	if !p.obeys {
+		return a
+	}
+	if hold := w.verdictOf(p, canaries.Starts).Hold; hold != nil {
+		a.Held, a.Revision = hold.Held, min(a.Revision, hold.UpTo)
+		if a.Previous, err = hold.Previous(w.s, ""); err != nil { // it keeps what it has
+			a.Held, a.Revision = p.last.Held, p.last.Revision
+		}
+	}
 	return a
 }
 

@@ -11,11 +11,14 @@
 //	put KEY=VALUE ...              one change. KEY= deletes. Flags: --rollback --part-of=N --ttl=1m --reason=a+b
 //	history N                      how many earlier values the store keeps
 //	retain PREFIX                  gives it a retention
+//	fill PREFIX                    gives it a quota, and uses up the room of its reports
+//	accept PREFIX                  the writes so far need no canary
 //	backup, restore                a restore brings back the last backup
 //
 //	service web LAYER ... {JSON}   optional. By default, web1 and web2-b belong to web, which follows cfg/web/.
 //	                               JSON overrides fields of all reports. Flags: --as=PRINCIPAL --reads=PREFIX,...
 //	                               With --keeps-lease, a process updates its report by a put with its token
+//	                               With --canaries, it has a health check, and gets only what canaries let it have
 //	trying NAME ... {JSON}         a report about the keys that stages admit the process to, or --with=CHANGE.
 //	healthy NAME ... {JSON}        The first one starts a process. web1/a and web1/b both call themselves web1.
 //	refused NAME ... {JSON}        With new keys, "trying" is reported first, except with --untried
@@ -46,6 +49,9 @@
 //	trees                          prints the list of all trees. It has the same flag
 //	keys NAME ...                  prints the values that stages admit a process to. Flag: --with=CHANGE
 //	standing NAME ...              prints what that depends on
+//	verdicts NAME ...              prints what canaries let a process have. Flag: --runs, for one without a report
+//	canaries PREFIX                prints those of the status. Flag: --reads=PREFIX,...
+//	again NAME ...                 repeats the last report, as after a restore or an outage
 //
 // These steps leave out some fields. To see them, add a flag such as --show=Author,Cause.Prefix.
 //
@@ -150,6 +156,7 @@ var verbs = map[string]func(*world, *step){
 	"rollout": (*world).beginRollout, "admit": (*world).admit, "next": (*world).openNextStage, "record": (*world).changeRecord,
 	"baked": (*world).noteBake, "finish": (*world).finish, "undo": (*world).undo, "abandon": (*world).abandon,
 	"status": (*world).printStatus, "stages": (*world).printStages, "trees": (*world).printTrees, "keys": (*world).printKeys,
+	"verdicts": (*world).printVerdicts, "canaries": (*world).printCanaries, "accept": (*world).accept, "again": (*world).reportAgain, "fill": (*world).fill,
 	"standing": (*world).printStanding, "mute": (*world).mute, "renew": (*world).renew,
 	"untested": (*world).stopUntested, "resume": (*world).resume, "adopt": (*world).adopt, "disown": (*world).disown,
 }

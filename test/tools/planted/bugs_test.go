@@ -267,4 +267,12 @@ var bugs = []bug{
 		what: "unattended: the stages end early for instances that work without the change",
 		file: "internal/state/rollouts/shortcut.go", old: "c.failing || !sc.awaitsCure(c)", new: "c.failing",
 	},
+	{
+		what: "canaries: the time to begin counts from the write, so several instances follow a lost canary",
+		file: "internal/state/canaries/decide.go", old: "freeSinceMs = max(freeSinceMs, endMs)", new: "continue",
+	},
+	{
+		what: "canaries: those who are held back from a correction get the bad value before it",
+		file: "internal/state/canaries/verdict.go", old: "if c == nil || c.isForeign(s, r.Revision) {", new: "if c == nil || len(c.staged) > 0 || c.isForeign(s, r.Revision) {",
+	},
 }

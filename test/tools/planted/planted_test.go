@@ -48,6 +48,7 @@ var layers = []layer{
 	{name: "random histories", of: "fsm", test: "fsm", args: []string{"-test.run=" + randomTests, "-rapid.checks=1000", fmt.Sprint("-rapid.seed=", time.Now().Unix()), "-rapid.shrinktime=0s", "-rapid.nofailfile"}, finding: failedTest},
 	{name: "simulation", of: "fsm cluster cluster/internal cluster/transport", test: "cluster", args: []string{"-test.run=TestSimulation"}, finding: failedTest},
 	{name: "model of a fleet", of: "internal/state/rollouts internal/state/steering httpapi/internal cmd/fencekv/internal", test: "cmd/fencekv", args: []string{"-test.run=^TestModelUnattended$|^TestModelOfFleet$/^unattended", "-model.seeds=200"}, finding: "broken promise"},
+	{name: "model of writes", of: "internal/state/canaries", test: "cmd/fencekv", args: []string{"-test.run=^TestModelOfFleet$/^writes", "-model.seeds=100"}, finding: "broken promise"},
 	{name: "real processes", of: "fsm cluster cluster/internal", test: "test/fault", args: []string{"-test.run=TestFaults"}, binary: true, finding: "this answer is wrong|both got the token"},
 }
 

@@ -133,7 +133,7 @@ func acceptCommand(a *cli.App) *cobra.Command {
 	var revision uint64
 	cmd := &cobra.Command{
 		Use:   "accept PREFIX/",
-		Short: "Keep the change of a running or stuck rollout",
+		Short: "Keep the change of a rollout, or overrule a canary",
 		Long: `Keep the change of a rollout, and mark the rollout as done. No key under the
 prefix changes. A running pipeline ends its --bake early and succeeds. That
 needs the same rights as abort.
@@ -141,7 +141,11 @@ needs the same rights as abort.
 For a stuck rollout, accept takes the lock of the prefix, so a pipeline that was
 only paused can no longer undo the change.
 
-If a consumer has failed during a rollout in stages, accept needs --revision.`,
+If a consumer has failed during a rollout in stages, accept needs --revision.
+
+Without such a rollout, or with the --revision that status names, accept
+releases the consumers that wait for the canary of a write or a restore. That
+needs the rights read,write,rollout. The next write has a canary again.`,
 		Example:           "  fencekv rollout accept app/web/",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
@@ -155,8 +159,11 @@ If a consumer has failed during a rollout in stages, accept needs --revision.`,
 				return err
 			}
 			s, err := rolloutToAccept(cmd.Context(), c, prefix, revision) // before the lock makes others wait
+			if awaited := awaitedUnder(&s, revision); len(awaited) > 0 {
+				return acceptWrites(cmd.Context(), a, c, prefix, awaited)
+			}
 			if err != nil {
-				return err
+				return fmt.Errorf("%w%s", err, adviseAccepting(c, s.Canaries))
 			}
 			if trees.IsUnderWay(s.Rollout) {
 				return acceptRunning(cmd.Context(), a, c, &s)

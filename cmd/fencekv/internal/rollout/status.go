@@ -116,9 +116,12 @@ func printStatus(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.Rollout
 		err = fmt.Errorf("the change is stuck: %s made no progress for ten minutes\nRead the logs of those that are marked as lagging",
 			term.CountOf(int(s.Counts.Lagging), "consumer"))
 	default:
+		if advice := adviseAccepting(c, s.Canaries); advice != "" {
+			cli.Notef(a, "The others follow when the canary passes its health check%s\n", advice)
+		}
 		return nil
 	}
-	return cli.ExitWith(a, wire.ExitRollout, err)
+	return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("%w%s", err, adviseAccepting(c, s.Canaries)))
 }
 
 func explainStuck(s *wire.RolloutStatus) string {
@@ -197,6 +200,7 @@ func summarySheet(s *wire.RolloutStatus) term.Sheet {
 		state = trees.Continuing
 	}
 	rows := [][]string{{"state", state + ": " + describeConsumers(s)}, {"revision", term.Number(s.Revision)}}
+	rows = append(rows, canaryRows(s.Canaries)...)
 	if c := s.Change; c != nil && !c.Rollout {
 		rows = append(rows, []string{"last change", describeChange(c.Revision, authorOf(c), c.At, c.Reason)})
 	}
@@ -367,7 +371,8 @@ func treesSheet(all *wire.Rollouts) term.Sheet {
 	for _, t := range all.Trees {
 		change := cmp.Or(t.Change, &wire.LatestChange{})
 		sheet.Rows = append(sheet.Rows, []string{
-			t.Prefix, trees.DescribePhase(t.State, t.ContinuedBy), authorOf(change), change.At, trees.DescribeConsumers(t.Counts, t.HeldBack),
+			t.Prefix, trees.DescribePhase(t.State, t.ContinuedBy), authorOf(change), change.At,
+			trees.DescribeConsumers(t.Counts, t.HeldBack) + describeFailingCanary(t.Canaries),
 		})
 	}
 	if all.MoreTrees > 0 {

@@ -44,7 +44,7 @@ func watchStatus(ctx context.Context, a *cli.App, c *cli.Caller, prefix string) 
 		case trees.IsUnderWay(s.Rollout):
 			followed, line = s.Rollout.Token, s.Rollout.Phase+": "+describeConsumers(&s)
 		case changeState(&s) == wire.RolloutRolling:
-			line = term.Mark(wasUndone(&s, followed), "rolled back, ") + s.State + ": " + describeConsumers(&s)
+			line = term.Mark(wasUndone(&s, followed), "rolled back, ") + s.State + ": " + describeConsumers(&s) + describeFailingCanary(s.Canaries)
 			if advice := adviseOverlapping(c, &s); advice != "" {
 				line += ", and " + advice
 			}

@@ -1,0 +1,100 @@
+package rollout
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/canaries"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
+)
+
+// describeCanary says how a canary is doing, and who waits for it.
+func describeCanary(c wire.Canary) string {
+	keys, doing := "the change", c.Failure
+	if c.Restored {
+		keys = "the restored keys"
+	}
+	switch {
+	case c.Failing:
+	case c.State == wire.ConsumerWaiting:
+		doing = "is about to try " + keys
+	default:
+		doing = "is trying " + keys
+	}
+	others := "1 other consumer waits, and keeps its values"
+	if c.Waiting != 1 {
+		others = fmt.Sprintf("%d other consumers wait, and keep their values", c.Waiting)
+	}
+	return fmt.Sprintf("%s %s. %s", c.Name, strings.TrimSuffix(doing, "."), others)
+}
+
+func canaryRows(all []wire.Canary) (rows [][]string) {
+	for _, c := range all {
+		rows = append(rows, []string{"canary", describeCanary(c)})
+	}
+	return rows
+}
+
+// describeFailingCanary returns a further clause for a line about consumers, or "".
+func describeFailingCanary(all []wire.Canary) string {
+	if len(all) == 0 || !all[0].Failing {
+		return ""
+	}
+	return "; the canary " + term.Printable(describeCanary(all[0]))
+}
+
+// adviseAccepting returns a further line for each write that waits for a canary.
+func adviseAccepting(c *cli.Caller, all []wire.Canary) string {
+	var lines []string
+	for _, canary := range all {
+		line := "\nThe others wait for a change of a prefix that you may not read. Its owner can run fencekv rollout accept"
+		if canary.Prefix != "" {
+			line = "\nIf you are sure that the values are good, give them to all: " + trees.EndCommand(c, "accept", canary.Prefix, canary.Revision)
+		}
+		if !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
+	}
+	return strings.Join(lines, "")
+}
+
+// awaitedUnder returns the canaries that accept overrules: those of writes under the prefix, unless the caller means
+// its unfinished rollout. revision may be 0.
+func awaitedUnder(s *wire.RolloutStatus, revision uint64) []wire.Canary {
+	if r := s.Rollout; r != nil && rollouts.IsUnfinished(r.Phase) && (revision == 0 || revision == r.Revision) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(s.Canaries), func(c wire.Canary) bool {
+		return !strings.HasPrefix(c.Prefix, s.Prefix) || revision != 0 && revision != c.Revision
+	})
+}
+
+// acceptWrites releases the consumers that wait for some canaries. Later writes need a canary again.
+func acceptWrites(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, awaited []wire.Canary) error {
+	var revision uint64
+	for _, canary := range awaited {
+		revision = max(revision, canary.Revision)
+	}
+	_, err := c.Put(ctx, canaries.AcceptedKey(prefix), []byte(wire.FormatNumber(revision)), client.Reason("accepted"))
+	if err != nil {
+		return cli.AsRefusal(err)
+	}
+	if first := awaited[0]; first.Failing {
+		cli.Notef(a, "warning: all consumers now get values with which %s\nTo follow them: %s\n",
+			term.Printable(first.Name+" "+first.Failure), a.Flags.Advise("fencekv rollout status %s --watch", prefix))
+	}
+	accepted := struct {
+		Prefix   string `json:"prefix"`
+		Revision uint64 `json:"revision"`
+	}{prefix, revision}
+	return a.ShowResult(accepted, func() term.Sheet {
+		return term.Sheet{Rows: [][]string{{"accepted", fmt.Sprintf("revision %d of %s", revision, prefix)}}}
+	})
+}

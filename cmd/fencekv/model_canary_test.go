@@ -1,0 +1,411 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// The checks of this file know which values the programs have had, and none of the rules that choose a canary.
+const (
+	badWriteStops    = "12, a write that fails the health check breaks at most one instance of each service"
+	goodWriteArrives = "13, a good write reaches all instances"
+)
+
+const (
+	lateFailure    exception = "Late failure"
+	writeInOutage  exception = "Write in an outage"
+	lostCanary     exception = "Lost canary"
+	startInRestore exception = "Start after a restore"
+	undoneFix      exception = "Undone correction"
+	failedCanary   exception = "Canary breaks"
+)
+
+const (
+	canaryDelay = 2 * time.Second // that a good write may take longer
+	lostPlace   = 5 * time.Minute // for which a canary that has ended keeps its place
+)
+
+// writeStories have writes that no pipeline watches.
+var writeStories = []func(*world){
+	(*world).drawBadWrite, (*world).drawLostCanary, (*world).drawStagedCorrection, (*world).drawReturnOfOldValue,
+	(*world).drawGoodWrites,
+}
+
+// If this fails, a bad write breaks a service, or a good one is held up, with one kind of consumer.
+func TestModelOfCanaries(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"exec", "render", "Follow", "FollowConfig"} {
+		t.Run(kind, func(t *testing.T) {
+			inWorld(t, 0, 1, func(w *world) {
+				web := w.deployPlain(fleetService{name: "web", kind: kind, checked: true, cached: true}, 3)
+				good := w.change(&fleetChange{layer: web.own(), name: "color", method: "put"})
+				w.awaitArrival(good)
+				w.recover()
+				w.pass(delivery)
+				for _, i := range web.instances { // the canary, too, once the others may have it
+					if cache, _ := os.ReadFile(i.file(".cache")); kind != "Follow" && !bytes.Contains(cache, []byte(good.value)) {
+						t.Errorf("the cache of %s lacks %s", i.name, good.value)
+					}
+				}
+				bad := w.change(&fleetChange{layer: web.own(), name: "size", method: "put", sickens: true, failsAfter: atStart})
+				w.pass(checkInterval)
+				w.expectOutput("rollout status cfg/web/", 0, "has not passed its health check yet: ", "2 other consumers wait", "fencekv rollout accept cfg/web/")
+				w.pass(healthyWithin)
+				w.expectOutput("rollout status cfg/web/", wire.ExitRollout, "fails its health check: ", "fencekv rollback cfg/web/", "fencekv rollout accept cfg/web/")
+				w.check(func() { w.checkSpread(bad, bad.written) })
+				w.undoAsAdvised("oncall", bad)
+				w.recover()
+				w.acceptPastBrokenCanary(web)
+			})
+		})
+	}
+}
+
+// If this fails, a service can't start right after a restore, although it has no health check.
+func TestStartRightAfterRestore(t *testing.T) {
+	inWorld(t, 0, 1, func(w *world) {
+		web := w.deployPlain(fleetService{name: "web", kind: "exec"}, 1)
+		w.backUp()
+		w.restore()
+		w.scaleUp(web)
+		w.pass(expiry)
+		w.check(func() {
+			if started := web.instances[1]; len(started.lives) != 1 || started.current == nil {
+				t.Errorf("%s has needed %d starts, and runs: %t", started.name, len(started.lives), started.current != nil)
+			}
+		})
+	})
+}
+
+// expectOutput runs a command as the administrator.
+func (w *world) expectOutput(line string, code int, parts ...string) {
+	out, got := w.command("admin", line)
+	for _, part := range parts {
+		if !strings.Contains(out, part) || got != code {
+			w.t.Fatalf("%s exits with %d, want %d and %q:\n%s", line, got, code, part, out)
+		}
+	}
+}
+
+// drawWriteFleet has enough instances for a second canary, and a third.
+func (w *world) drawWriteFleet() *fleetService {
+	s := w.drawCheckedFleet()
+	w.scaleUp(s)
+	w.recover()
+	return s
+}
+
+func (w *world) drawWrite(s *fleetService, name string) *fleetChange {
+	return &fleetChange{layer: drawFrom(w, s.layers...), name: name, method: drawFrom(w, "put", "put", "apply")}
+}
+
+// beginBadWrite returns when the canary must have failed a check. It returns that, or nil if there is none.
+func (w *world) beginBadWrite(s *fleetService) (bad *fleetChange, canary *instance) {
+	bad = w.drawWrite(s, "limit")
+	bad.sickens, bad.failsAfter = true, atStart
+	w.change(bad)
+	w.pass(trialTime + checkInterval + checkTimeout)
+	return bad, w.expectCanary(s, bad)
+}
+
+// expectCanary returns the instance that has a change. The status must say that it fails, and that the others wait.
+func (w *world) expectCanary(s *fleetService, bad *fleetChange) (canary *instance) {
+	v := w.look(s.own())
+	all := w.look(bad.layer)
+	w.check(func() {
+		n := slices.IndexFunc(s.instances, func(i *instance) bool { return i.values().has(bad) })
+		if n < 0 {
+			w.breaks(goodWriteArrives, "no instance of %s tries %s: %s", s.name, bad.value, v)
+			return
+		}
+		canary = s.instances[n]
+		isNamed := func(c wire.Canary) bool {
+			return c.Failing && c.Waiting == int64(len(s.instances)-1) && (s.kind == "Follow" || strings.HasPrefix(c.Name, canary.name))
+		}
+		if w.checkSpread(bad, bad.written); !slices.ContainsFunc(all.Canaries, isNamed) {
+			w.breaks(statusIsTrue, "%s fails with %s, and the others wait, but the canaries are %v: %s", canary.name, bad.value, all.Canaries, all)
+		}
+	})
+	return canary
+}
+
+// drawBadWrite lets everyday life go on around a bad write, until somebody takes it back.
+func (w *world) drawBadWrite() {
+	s := w.drawWriteFleet()
+	if w.oneIn(6) {
+		bad := w.drawWrite(s, "limit")
+		bad.sickens, bad.failsAfter = true, afterAWhile
+		w.change(bad)
+		w.pass(2 * healthyWithin)
+		w.endBadWrite(bad, bad.written)
+		return
+	}
+	bad, canary := w.beginBadWrite(s)
+	for range drawFrom(w, 1, 2, 3) {
+		drawFrom(w,
+			func() { w.scaleUp(s) },
+			func() { w.stop(drawFrom(w, s.instances...), false) },
+			func() { w.stop(canary, false) },
+			func() { w.cutPower(canary) },
+			func() { w.change(w.drawWrite(s, "color")) },
+			func() {
+				w.begins(&w.outage, "the database fails")
+				if w.oneIn(2) {
+					w.change(w.drawWrite(s, "color"))
+					w.pass(checkInterval)
+				}
+				w.ends(&w.outage, "the database is back")
+				w.pass(healingTime + checkTimeout + s.startup)
+			},
+		)()
+		w.drawPause(healthyWithin + expiry)
+	}
+	w.endBadWrite(bad, bad.written)
+}
+
+// endBadWrite judges how far a value has come since some time, and replaces it.
+func (w *world) endBadWrite(bad *fleetChange, since time.Time) {
+	w.check(func() { w.checkSpread(bad, since) })
+	if !bad.retired && w.oneIn(2) {
+		w.mustRun(fmt.Sprintf("rollback %s --only %d", bad.layer, bad.revision))
+	} else {
+		w.change(&fleetChange{layer: bad.layer, name: bad.name, method: "put", corrects: true})
+	}
+	w.awaitStoreValues(2*healthyWithin + expiry)
+	w.check(func() { w.checkSpread(bad, since) })
+}
+
+// drawLostCanary takes the canary of a bad write away for good.
+func (w *world) drawLostCanary() {
+	s := w.drawWriteFleet()
+	bad, canary := w.beginBadWrite(s)
+	w.stop(canary, true)
+	time.Sleep(lostPlace - expiry)
+	w.check(func() {
+		if bad.victims() > len(w.services) {
+			w.breaks(badWriteStops, "%s has a second canary at once", bad.value)
+		}
+	})
+	w.pass(2 * expiry)
+	w.endBadWrite(bad, bad.written)
+}
+
+// drawStagedCorrection corrects a bad write in stages. Those who are held back must not get the value before that.
+func (w *world) drawStagedCorrection() {
+	s := w.drawWriteFleet()
+	bad, canary := w.beginBadWrite(s)
+	w.pass(healthyWithin)
+	fix := w.begin(&fleetChange{layer: bad.layer, name: bad.name, method: "each", corrects: true})
+	w.pass(trialTime + delivery)
+	w.stop(canary, false)
+	if w.oneIn(3) {
+		w.pass(checkInterval)
+		w.abort(fix)
+		w.finish(fix)
+		w.pass(checkInterval + trialTime)
+		w.endBadWrite(bad, bad.written)
+		return
+	}
+	w.finish(fix)
+	w.check(func() { w.checkSpread(bad, bad.written) })
+	if fix.code != 0 {
+		w.endBadWrite(bad, bad.written)
+	}
+}
+
+// drawReturnOfOldValue brings a value back that doesn't work any more, by a restore or a rollback.
+func (w *world) drawReturnOfOldValue() {
+	s := w.drawWriteFleet()
+	old := w.change(&fleetChange{layer: s.own(), name: "size", method: "put"})
+	w.recover()
+	w.backUp()
+	next := w.change(&fleetChange{layer: s.own(), name: "size", method: "put"})
+	w.recover()
+	w.pass(expiry)
+	since := time.Now()
+	w.locked(func() { old.sickens, old.failsAfter, old.retired, next.aborted = true, atStart, true, true })
+	if w.oneIn(3) {
+		w.mustRun(fmt.Sprintf("rollback %s --only %d", s.own(), next.revision))
+	} else {
+		w.restore()
+	}
+	w.pass(expiry + checkInterval + checkTimeout)
+	if w.oneIn(3) {
+		w.scaleUp(s)
+	}
+	w.drawPause(2 * healthyWithin)
+	w.endBadWrite(old, since)
+}
+
+// drawGoodWrites may have a broken machine, an outage that a write ends, or a machine that breaks with the write.
+func (w *world) drawGoodWrites() {
+	s := w.drawWriteFleet()
+	w.awaitArrival(w.change(w.drawWrite(s, "color")))
+	w.recover()
+	c := w.drawWrite(s, "color")
+	switch i := drawFrom(w, s.instances...); w.IntN(3) {
+	case 0:
+		w.begins(&i.unwell, "the machine of "+i.name+" breaks")
+		w.awaitArrival(w.change(c))
+		w.ends(&i.unwell, "the machine of "+i.name+" is repaired")
+	case 1:
+		w.begins(&w.outage, "the database fails")
+		c.layer, c.standby, c.corrects = s.own(), true, true
+		w.awaitArrival(w.change(c))
+		w.ends(&w.outage, "the database is back")
+	default:
+		w.acceptPastBrokenCanary(s)
+	}
+}
+
+var advisedAccept = regexp.MustCompile(`fencekv (rollout accept \S+ --revision \d+)`)
+
+// acceptPastBrokenCanary breaks the machine of the first instance that gets a good write.
+func (w *world) acceptPastBrokenCanary(s *fleetService) {
+	good := w.begin(&fleetChange{layer: s.own(), name: "color", method: "put"})
+	var canary *instance
+	for end := time.Now().Add(checkInterval); canary == nil && time.Now().Before(end); time.Sleep(delivery / 5) {
+		w.locked(func() {
+			if n := slices.IndexFunc(s.instances, func(i *instance) bool { return i.values().has(good) }); n >= 0 {
+				canary = s.instances[n]
+			}
+		})
+	}
+	if canary == nil {
+		w.check(func() { w.breaks(goodWriteArrives, "no instance tries %s", good.value) })
+	}
+	w.begins(&canary.unwell, "the machine of "+canary.name+" breaks")
+	w.locked(func() { w.excuseWrite(failedCanary) })
+	status, _ := w.command("oncall", "rollout status "+s.own())
+	advice := advisedAccept.FindStringSubmatch(status)
+	if advice == nil {
+		w.check(func() { w.breaks(goodWriteArrives, "the status names no way through:\n%s", status) })
+	}
+	if out, code := w.command("oncall", advice[1]); code != 0 {
+		w.check(func() { w.breaks(goodWriteArrives, "the advice fails:\n%s", out) })
+	}
+	w.awaitStoreValues(s.deliveryTime())
+	w.ends(&canary.unwell, "the machine of "+canary.name+" is repaired")
+}
+
+// deliveryTime returns how long a write takes to reach all instances without a canary.
+func (s *fleetService) deliveryTime() time.Duration {
+	turns := time.Duration(len(s.instances))
+	switch {
+	case s.isFollower():
+		return delivery
+	case s.kind == "render":
+		return 2 * delivery
+	}
+	return turns*trialTime + 2*delivery
+}
+
+// awaitArrival is for a good write during which nothing else happens. A correction must take no longer at all.
+func (w *world) awaitArrival(c *fleetChange) {
+	var limit time.Duration
+	for _, s := range w.services {
+		own := s.deliveryTime()
+		if !c.corrects {
+			own += canaryDelay
+		}
+		if !c.corrects && s.startup > 0 { // the canary fails its first checks
+			own += s.startup + checkInterval
+		}
+		limit = max(limit, own)
+	}
+	w.awaitStoreValues(limit - time.Since(c.written))
+}
+
+func (w *world) awaitStoreValues(limit time.Duration) {
+	tally.add("checked: promise "+goodWriteArrives, 1)
+	var behind *instance
+	w.await(limit, func() bool {
+		behind = nil
+		for _, i := range w.instances("") {
+			if !i.retired && !maps.Equal(i.values(), w.settingsAt(i.service, "", newestRevision)) {
+				behind = i
+			}
+		}
+		return behind == nil
+	})
+	if behind != nil {
+		v := w.look("cfg/")
+		w.check(func() { w.breaks(goodWriteArrives, "%s still has %s: %s", behind.name, behind.values(), v) })
+	}
+}
+
+// The callers of the methods below hold w.mu.
+
+func (w *world) excuseWrite(e exception) {
+	w.tell("the exception %q applies", e)
+	tally.add("exception: "+string(e), 1)
+}
+
+// checkSpread judges each program that has got a bad value since some time, after another instance of its service.
+func (w *world) checkSpread(bad *fleetChange, since time.Time) {
+	tally.add("checked: promise "+badWriteStops, 1)
+	needed := map[exception]bool{}
+	for _, s := range w.services {
+		var victims []*program
+		for _, i := range s.instances {
+			victims = append(victims, slices.DeleteFunc(slices.Clone(i.programs), func(p *program) bool {
+				return !p.values.has(bad) || p.from.Before(since)
+			})...)
+		}
+		slices.SortStableFunc(victims, func(a, b *program) int { return a.from.Compare(b.from) })
+		for n, p := range victims {
+			if e := w.excuseOf(p, victims[:n], bad); e != "" {
+				needed[e] = true
+			}
+		}
+	}
+	for e := range needed {
+		w.excuseWrite(e)
+	}
+	for _, i := range w.instances("") {
+		cache, _ := os.ReadFile(i.file(".cache")) // most have none
+		if len(needed) == 0 && bad.failsAfter == atStart && bytes.Contains(cache, []byte(`"`+bad.value+`"`)) {
+			w.breaks(badWriteStops, "the cache of %s has %s", i.name, bad.value)
+		}
+	}
+}
+
+// excuseOf returns why a program may have got a bad value after some others, or "" if it needs no excuse.
+func (w *world) excuseOf(p *program, earlier []*program, bad *fleetChange) exception {
+	if slices.ContainsFunc(earlier, func(other *program) bool { return other.life == p.life && other.until.Equal(p.from) }) {
+		return "" // it has got another key
+	}
+	others := slices.DeleteFunc(slices.Clone(earlier), func(other *program) bool { return other.life.instance == p.life.instance })
+	stillRuns := func(other *program) bool { return other.life.ending == "" || other.life.ended.After(p.from) }
+	hadUndoneFix := func(before *program) bool {
+		fix := w.changeOf(before.values[bad.name])
+		return before.until.Equal(p.from) && fix != nil && fix.isStaged() && fix.corrects
+	}
+	lastOutage := slices.IndexFunc(w.outage, func(o period) bool { return o.from.Before(p.from) })
+	hasWriteInOutage := lastOutage >= 0 && slices.ContainsFunc(w.writes, func(s storedWrite) bool { return w.outage.contains(s.at) && !s.at.After(p.from) })
+	switch {
+	case len(others) == 0:
+		return ""
+	case bad.failsAfter > atStart:
+		return lateFailure
+	case hasWriteInOutage:
+		return writeInOutage
+	case slices.ContainsFunc(p.life.programs, hadUndoneFix):
+		return undoneFix
+	case w.restored != 0 && p.life.started.After(w.restoredAt):
+		return startInRestore
+	case !slices.ContainsFunc(others, stillRuns):
+		return lostCanary
+	}
+	w.breaks(badWriteStops, "%s gets %s, which has broken %s already", p.life.name, bad.value, others[len(others)-1].life.name)
+	return ""
+}

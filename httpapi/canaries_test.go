@@ -1,0 +1,127 @@
+package httpapi_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// reportChecked stores the report of a consumer with a health check, about the keys of a response.
+func (s layerSite) reportChecked(name, state string, got, passed wire.Config) {
+	s.t.Helper()
+	value, _ := json.Marshal(wire.ConsumerReport{
+		Name: name, Prefixes: []string{"app/base/", "app/web/"}, State: state, Stages: true, HasCheck: true,
+		Revision: got.Revision, Held: got.Held, Running: passed.Revision, RunningHeld: passed.Held,
+	})
+	body := fmt.Sprintf(`{"holder":%q,"ttlMs":600000,"replace":true,"contentType":"application/json","value":%q}`, name, value)
+	a := s.do("POST", "/v1/acquire/"+webReports+name, body)
+	equal(s.t, "the report is stored: "+a.body, 2, a.status/100)
+}
+
+func (s layerSite) startChecked(name string) wire.Config {
+	s.t.Helper()
+	got := s.config("&consumer=" + webReports + name)
+	s.reportChecked(name, wire.ConsumerHealthy, got, got)
+	return got
+}
+
+// If this fails, a bad write reaches a program that runs or starts, or a good one never does.
+func TestLayersWaitForCanary(t *testing.T) {
+	withLayers(t, func(t *testing.T, s layerSite) {
+		const before, after = `{"pool":1,"rps":2}`, `{"pool":1,"rps":3}`
+		other, old := s.startChecked("other"), s.startChecked("canary")
+		tried := s.next(asCanary, old, func() { s.commit("web/rps=3") })
+		equal(t, "the canary's document", after, string(tried.Document))
+		equal(t, "it must not be cached", true, tried.Canary)
+		s.reportChecked("canary", wire.ConsumerTrying, tried, old)
+
+		s.pollDuring(twoLayers+asOther, other.ETag, func() {}).is(304, "").has("ETag", other.ETag)
+		equal(t, "a plain read", after, string(s.config("").Document))
+		started := s.config("&consumer=" + webReports + "new")
+		equal(t, "a new consumer's document", before, string(started.Document))
+		equal(t, "what is held from it", []uint64{tried.Revision}, started.Held)
+		equal(t, "the metric", true, strings.Contains(s.do("GET", "/metrics", "").body, `fencekv_canary_waiting{prefix="app/web/",state="trying"} 1`))
+
+		released := s.next(asOther, other, func() { s.reportChecked("canary", wire.ConsumerHealthy, tried, tried) })
+		equal(t, "the other's document", after, string(released.Document))
+		equal(t, "it must not be cached", false, released.Canary || s.config(asCanary).Canary)
+	})
+}
+
+// If this fails, a frozen canary holds a write up for ever.
+func TestNextCanaryBeginsWithoutAWrite(t *testing.T) {
+	withLayers(t, func(t *testing.T, s layerSite) {
+		s.node.wallOffset = time.Since(time.UnixMilli(fakeStartMs + s.node.clockMs))
+		other := s.startChecked("other")
+		s.startChecked("canary")
+		began := time.Now()
+		s.next(asOther, other, func() { s.commit("web/rps=3") })
+		equal(t, "the wait", 30*time.Second, time.Since(began).Round(time.Second))
+	})
+}
+
+// If this fails, a canary waits for the deliveries to a large fleet, and all its service waits for the canary.
+func TestCanarySkipsTheQueue(t *testing.T) {
+	withLayers(t, func(t *testing.T, s layerSite) {
+		const crowd = 300
+		s.startChecked("other")
+		old := s.startChecked("canary")
+		done := make(chan struct{}, crowd)
+		for n := range crowd {
+			target := fmt.Sprint("/v1/config?layer=app/base/&consumer=rollouts/app/base/@consumers/", n)
+			etag := decode[wire.Config](s.do("GET", target, "").is(200, "")).ETag
+			go func() {
+				s.do("GET", target+"&wait=1m", "", "If-None-Match: "+etag)
+				done <- struct{}{}
+			}()
+		}
+		synctest.Wait()
+		s.commit("base/rps=1")
+		old = s.config(asCanary)
+		s.reportChecked("canary", wire.ConsumerHealthy, old, old)
+		began := time.Now()
+		s.next(asCanary, old, func() { s.commit("web/rps=3") })
+		equal(t, "the wait", 0, time.Since(began))
+		for range crowd {
+			<-done
+		}
+	})
+}
+
+// If this fails, a consumer that reads its keys itself uses a bad write, or never learns of its release.
+func TestAdmissionWaitsForCanary(t *testing.T) {
+	withLayers(t, func(t *testing.T, s layerSite) {
+		ask := func(revision uint64, query string) wire.Admission {
+			target := fmt.Sprint("/v1/admission?prefix=app/base/%0Aapp/web/&revision=", revision, query)
+			return decode[wire.Admission](s.do("GET", target, "").is(200, ""))
+		}
+		s.startChecked("other")
+		old := s.startChecked("canary")
+		s.commit("web/rps=bad")
+		bad := s.config(asCanary)
+		held := ask(bad.Revision, asOther)
+		equal(t, "held", []uint64{bad.Revision}, held.Held)
+		equal(t, "its value", "2", *held.Keys[0].Value.Value)
+
+		s.reportChecked("canary", wire.ConsumerTrying, bad, old)
+		s.commit("web/rps=3")
+		good := s.config(asCanary)
+		polled := make(chan wire.Admission)
+		go func() {
+			polled <- ask(good.Revision, fmt.Sprint(asOther, "&wait=1m&held=", bad.Revision, ",", good.Revision))
+		}()
+		synctest.Wait()
+		began := time.Now()
+		s.reportChecked("canary", wire.ConsumerHealthy, good, good)
+		released := <-polled
+		equal(t, "the wait", 0, time.Since(began))
+		equal(t, "held after the release", 0, len(released.Held)+len(released.Keys))
+		equal(t, "the release raises the revision", true, released.Revision > good.Revision)
+		equal(t, "keys with the bad value are outdated", true, ask(bad.Revision, asOther).Outdated)
+	})
+}

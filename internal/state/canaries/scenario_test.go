@@ -1,0 +1,23 @@
+package canaries_test
+
+import (
+	"flag"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/fencekv/fencekv/test/kit/scenario"
+)
+
+var rewrite = flag.Bool("rewrite", false, "write the actual output into the scenarios")
+
+// If this fails, a bad write reaches more than its canary, or a good one is held up. The title says what must hold.
+func TestScenarios(t *testing.T) {
+	paths, err := filepath.Glob("testdata/*.txt")
+	if err != nil || len(paths) == 0 {
+		t.Fatal("there are no scenarios", err)
+	}
+	for _, path := range paths {
+		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) { scenario.RunFile(t, path, *rewrite) })
+	}
+}
