@@ -397,7 +397,7 @@ func (w *world) checkReach(p *program) {
 		}
 		s := p.life.service
 		hadCanary := s.has(func(other *program) bool {
-			isCanary := len(c.stages) < 2 || other.from.Before(c.stages[1])
+			isCanary := other.from.After(c.retrial) && (len(c.stages) < 2 || other.from.Before(c.stages[1]))
 			return other.life.instance != p.life.instance && other.values[c.name] == value && isCanary && !other.life.failsWithout(c)
 		})
 		if strings.HasPrefix(c.method, "each") && !c.repeats && c.harms(s) && !p.life.failsWithout(c) && (hadCanary || len(c.stages) > 1 && p.life.wasReadyFor(c)) {
@@ -450,6 +450,9 @@ func (w *world) liveBadChange() *fleetChange {
 func (c *fleetChange) reached(instances []*instance) (n int) {
 	for _, i := range instances {
 		if slices.ContainsFunc(i.programs, func(p *program) bool {
+			if p.from.Before(c.retrial) {
+				return false
+			}
 			if c.repeats && p.life.started.After(c.written) { // any number of those may take a place in turn
 				return false
 			}

@@ -51,6 +51,7 @@ type fleetChange struct {
 	accepted bool // somebody has then given it to all
 	aborted  bool // somebody has undone it on purpose
 
+	retrial       time.Time // when a later run has aborted its stages, and begun them again; may be zero
 	reachedAll    time.Time // when an overloading value has begun to act
 	firstWrite    int       // how many writes the store had before its first command
 	writesAtStart int       // the same for its last command
@@ -69,6 +70,11 @@ func (c *fleetChange) harmsInstance(i *instance) bool { return c.harms(i.service
 func (c *fleetChange) isWatched() bool { return c.method != "put" && c.method != "apply" }
 
 func (c *fleetChange) isStaged() bool { return c.isWatched() && c.method != "rollout" }
+
+// isRetrial reports whether a write of its value comes from a run that has found its stages unable to pass.
+func (c *fleetChange) isRetrial(revision uint64) bool {
+	return c.merged == nil && c.isStaged() && c.orphaned && c.isRunning() && c.w.valueAt(c.layer+c.name, revision-1) != c.value
+}
 
 // prefix returns the prefix of its rollout.
 func (c *fleetChange) prefix() string {

@@ -196,6 +196,8 @@ func (w *world) recordWrites(prefix string, after uint64) {
 				w.tell("  revision %d: %s=%s", k.Revision, k.Key, value)
 				if c := w.changeOf(string(value)); c != nil && c.revision == 0 {
 					c.revision, c.written, c.replaces = k.Revision, time.Now(), replaced
+				} else if c != nil && c.isRetrial(k.Revision) {
+					c.revision, c.stages, c.retrial = k.Revision, []time.Time{time.Now()}, time.Now().Add(-delivery)
 				} else if replaced != nil && w.expectsRules() {
 					w.checkUndo(replaced)
 				}
