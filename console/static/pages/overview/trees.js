@@ -137,6 +137,11 @@ function headlineOf({ prefix, state, counts, rollout, untested, heldBack, canari
   const dropped = counts.dropped > 0 && `${plural(counts.dropped, "consumer")} stopped reporting`;
   if (state !== "rolling") return dropped && ["warn", "Dropped", `${dropped} on ${prefix}`];
   const label = rollout?.phase === "baking" ? "Baking" : "Rolling out";
-  const title = `A change of ${prefix} is ${label.toLowerCase()}`;
+  // Consumers also try values when they start, or when another of their layers has changed.
+  const isChanging = ["rolling", "baking"].includes(rollout?.phase) || counts.waiting > 0;
+  const title = isChanging
+    ? `A change of ${prefix} is ${label.toLowerCase()}`
+    : `${plural(counts.trying, "consumer")} of ${prefix} ${counts.trying === 1 ? "is" : "are"} ` +
+      "not healthy yet";
   return dropped ? ["warn", label, `${title}, and ${dropped}`] : ["accent", label, title];
 }

@@ -1,0 +1,43 @@
+//go:build linux
+
+package ui
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/kit/harness"
+)
+
+// If this fails, a write waits for its canary in silence, or on-call doesn't learn how to force it through.
+func TestCanaryOfAWrite(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t, 1).Nodes[0]
+	harness.Await(t, "cluster level 6", func() bool { return n.Status(t).Level >= 6 })
+	service := &billing{t, n, map[string]uint64{}}
+	good := commit(t, n.Client, "app/billing/", "First values", map[string]string{"workers": "4"})
+	for _, name := range []string{"web-3", "web-2", "web-1"} {
+		service.report(wire.ConsumerReport{Name: name, State: wire.ConsumerHealthy, Revision: good, Running: good})
+	}
+	bad := commit(t, n.Client, "app/billing/", "Fewer workers", map[string]string{"workers": "0"})
+	canary := wire.ConsumerReport{Name: "web-1", State: wire.ConsumerTrying, Revision: bad, Running: good, CheckFailure: "status <b>503</b>"}
+	service.report(canary)
+
+	const waiting = "2 other consumers wait with their previous values until it is healthy."
+	accept := fmt.Sprintf("fencekv rollout accept --revision %d app/billing/", bad)
+	p := open(t, n.URL+"/ui/")
+	p.see("A change has not passed its health check yet", waiting, accept,
+		"web-1 tries the change first, and has not passed its health check yet: status <b>503</b>")
+	p.see("A change of app/billing/ is rolling out", "1 consumer of secrets/billing/ is not healthy yet")
+	p.checkLooks("overview-canary")
+
+	canary.State, canary.Sick, canary.Failed = wire.ConsumerRefused, true, bad
+	canary.Reason, canary.CheckFailure = "fails its health check: status 503", ""
+	service.report(canary)
+	p.pollNow()
+	p.see("1 thing needs attention", "web-1 tries the change first, and fails its health check", waiting, accept, "Roll back")
+	p.visit("#/keys?key=app/billing/")
+	p.see("1 refused · 2 waiting", waiting, accept)
+	p.checkLooks("rollout-canary")
+}
