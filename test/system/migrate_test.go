@@ -101,7 +101,7 @@ exec >all.out 2>&1
 set -x
 dump() { etcdctl get -w json --prefix "$@"; }
 refused() {
-	fencekv apply - app/ --prune --yes >/dev/null 2>error && exit 1
+	fencekv apply - app/ --prune --yes --accept-file - >/dev/null 2>error && exit 1
 	cat error
 	grep -qF "$1" error
 }
@@ -132,7 +132,7 @@ fencekv diff app.json app/ --prune --exit-code
 for i in $(seq 17); do head -c 256K /dev/urandom | etcdctl put /app/big/$i; done
 dump /app/big/ >big.json
 refused 'Add --in-parts' <big.json
-fencekv apply big.json app/ --in-parts --prune --yes
+fencekv apply big.json app/ --in-parts --prune --yes --accept-file big.json
 fencekv diff big.json app/ --prune --exit-code
 `)
 }

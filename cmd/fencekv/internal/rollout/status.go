@@ -157,13 +157,7 @@ func adviseOtherCauses(ctx context.Context, c *cli.Caller, s *wire.RolloutStatus
 
 // adviseContinuing returns a further line for a stuck rollout that another run may finish, or "".
 func adviseContinuing(s *wire.RolloutStatus) string {
-	again := "run the same apply again"
-	switch {
-	case trees.AwaitsNode(s.Rollout): // without the flag, that run would switch the leader off
-		again += ", with --unattended"
-	case s.HeldBy == s.Prefix: // only then does that run undo the change if it is bad
-		again += ", with --take-over"
-	}
+	const again = "run the same apply again"
 	switch u := s.Untested; {
 	case u == nil && len(s.Causes) > 0, trees.DoOnlyCanariesFail(s):
 		return ""
