@@ -57,6 +57,15 @@ func exceptMarked() []cmp.Option {
 			}
 			return isSameConsumer(a.First, b.First) && cmp.Equal(a, b, cmpopts.IgnoreFields(wire.Cause{}, ignored...))
 		}),
+		cmp.Comparer(func(a, b wire.Canary) bool {
+			if a.Prefix == "" || b.Prefix == "" {
+				a.Prefix, a.Revision = b.Prefix, b.Revision
+			}
+			if strings.HasPrefix(a.Failure, b.Failure) || strings.HasPrefix(b.Failure, a.Failure) { // without its details
+				a.Failure = b.Failure
+			}
+			return a == b
+		}),
 		cmp.Comparer(func(a, b wire.Rollout) bool {
 			if a.HiddenIn+b.HiddenIn != "" {
 				a.Failure, a.HiddenIn = b.Failure, b.HiddenIn
