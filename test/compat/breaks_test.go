@@ -118,6 +118,75 @@ var breaks = []intendedBreak{
 		changelog: "Repeated `issuer set` without `--keys` or `--ca`",
 		edits:     []edit{{"test/system/login_test.go", "--audience fencekv --ca bundle 2>", "--audience fencekv --keys none --ca bundle 2>"}},
 	},
+	{
+		changelog: "Where `apply` only writes, a note says why",
+		edits: []edit{{
+			"docs/configure/files.md", "3 changes applied",
+			"note: there is no rollout, because no instance reports that it follows app/web/\n3 changes applied",
+		}},
+	},
+	{
+		changelog: "Ran `apply --rollout` without `--stages`, `--bake` or `--repeat-trial`",
+		edits: []edit{
+			{"test/system/drain_test.go", `--yes --rollout")`, `--yes --rollout --stages= --bake 0s --repeat-trial=false")`},
+			{"test/system/testdata/shop.sh", "--rollout --bake 1h", "--rollout --stages= --repeat-trial=false --bake 1h"},
+			{"examples/company/pipeline.sh", "staging --yes --rollout", "staging --yes --rollout --stages="},
+		},
+	},
+	{
+		changelog: "Killed `apply` to stop its rollout",
+		edits: []edit{
+			{"test/system/testdata/shop.sh", "--bake 1h", "--bake 1h --unattended=false"},
+			{"test/system/howto_test.go", "--bake 1h --reason paused", "--bake 1h --unattended=false --reason paused"},
+		},
+	},
+	{
+		changelog: "Ran `apply` or `diff` over a hotfix without a target",
+		edits: []edit{
+			{"test/system/company_test.go", "$ export BAKE=0s; ", "$ echo 'db: {user: web, pool: 4}' >config/web.yaml; export BAKE=0s; "},
+			{"test/system/company_test.go", "host='db.prod.example', pool=8)\ntimeout=20", "host='db.prod.example', pool=4)\ntimeout=20"},
+			{"test/system/people_test.go", "inGit, 0, `have changed:\\n  host: by \\S+, \\S+\\n`+hotfixes)", "inGit, 1, byKim)"},
+		},
+	},
+	{
+		changelog: "Ran `export` without `--typed`",
+		edits:     []edit{{"test/system/configuration_test.go", `"export", "app/web/")`, `"export", "app/web/", "--typed=false")`}},
+	},
+	{
+		changelog: "Set `StrictCache` or `Convert` in Go's `ConfigOptions`",
+		names:     removedFrom("client", "ConfigOptions*.Convert", "ConfigOptions*.StrictCache"),
+		edits: []edit{
+			{"docs/develop/client.md", "\tConvert:     true,\n", ""},
+			{"docs/develop/client.md", "\tStrictCache: true,\n", ""},
+			{"client/test/convert_test.go", " Convert: convert,", ""},
+			{"client/test/convert_test.go", " Convert: true,", ""},
+		},
+	},
+	{
+		changelog: "Had a duration such as `30` for a `time.Duration` in Go",
+		tests:     []string{"TestConvert", "TestTreeConvert"},
+	},
+	{
+		changelog: "Let a health check in Python or JavaScript return a response",
+		edits: []edit{
+			{"clients/python/tests/test_health_effects.py", "def test_result_that_cannot_fail_warns_once", "def result_that_cannot_fail_warns_once"},
+			{"test/clients/javascript/healthprograms.js", "    [() => new EventEmitter(), 60_000, /^fencekv: health has returned work .*$/],\n", ""},
+			{"test/clients/javascript/healthprograms.js", "    [() => () => false, 60_000, /^fencekv: health has returned work .*$/],\n", ""},
+			{"test/clients/javascript/healthprograms.js", "    [function* () { yield false; }, 60_000, /^fencekv: health has returned work .*$/],\n", ""},
+		},
+	},
+	{
+		changelog: "Passed anything but an object as the options of a JavaScript call",
+		edits: []edit{
+			{"test/clients/javascript/conditions.js", `[0, false, ""]`, `[false, ""]`},
+			{"test/clients/javascript/conditions.js", "{ token }, 7)", "{ token })"},
+			{"test/clients/javascript/conditions.js", `only gives one warning"() {`, `only gives one warning"() { return;`},
+		},
+	},
+	{
+		changelog: "Passed an option that a call of Go or Java dropped",
+		edits:     []edit{{"client/test/conditions_test.go", "client.If(client.Condition{}), client.AsRollback())", "client.If(client.Condition{}))"}},
+	},
 }
 
 // removedFrom returns the patterns for names that a Go package has lost.
@@ -139,6 +208,9 @@ var privateEdits = []edit{
 	{"test/kit/apicheck/check.go", "if Exempt(r.Method) {", "if true {"},
 	{"test/kit/harness/client.go", "d.DisallowUnknownFields()", ""},
 	{"client/tree/parse_test.go", "f.env:2: B has a zero byte", "f.env:2: has a zero byte"},
+	{"test/system/company_test.go", "stage 1 of … (each)", "stage 1 of …"},
+	{"clients/python/tests/test_health_effects.py", "def test_forks_after_a_check_warn_once", "def forks_after_a_check_warn_once"},
+	{"test/clients/config_programs_test.go", ` StrictCache: os.Getenv("STRICT") != "",`, ""}, // so that the package compiles
 }
 
 // If this fails, users upgrade without learning that their programs will break.
