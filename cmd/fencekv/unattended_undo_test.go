@@ -26,6 +26,19 @@ func TestLeaderRecordsWhoFailed(t *testing.T) {
 	})
 }
 
+// If this fails, the leader keeps a change that fails every second check, or doesn't say where.
+func TestLeaderUndoesFlapping(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.killAfter(3*time.Second, goodMerge, "")
+		for i := range 16 {
+			s.setBroken("w1", i%2 == 0)
+			time.Sleep(5 * time.Second)
+		}
+		s.nodeHasEnded(wire.PhaseRolledBack)
+		s.fencekv("rollout status app/"+s.asCI, "", 0, `failure +\S+ has failed three health checks.*: no database`)
+	})
+}
+
 // If this fails, an edit of another key leaves a bad value on its canary, or is undone together with it.
 func TestLeaderUndoesBesideOtherWrite(t *testing.T) {
 	for name, flags := range map[string]string{"in stages": "", "all at once": "--stages="} {

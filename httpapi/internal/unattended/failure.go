@@ -21,6 +21,9 @@ func describeFailure(failure steering.Failure, s *wire.RolloutStatus, values ite
 			s.Consumers[i].Reason = redact.Hide(c.Reason, values, redact.Possible)
 		}
 		text = steering.DescribeRefusals(s)
+	case steering.Flapped:
+		s.Flapping.CheckFailure = redact.Hide(s.Flapping.CheckFailure, values, redact.Possible)
+		text = steering.DescribeFlapping(s.Flapping)
 	case steering.StageFailed, steering.Deserted:
 		text = s.Stages.Failure
 	}

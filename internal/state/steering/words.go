@@ -38,6 +38,15 @@ func DescribeRefusals(s *wire.RolloutStatus) string {
 	return strings.Join(lines, "\n")
 }
 
+// DescribeFlapping is for the failure Flapped.
+func DescribeFlapping(f *wire.Flapping) string {
+	text := f.Name + " has failed three health checks with the change, and no consumer without it has"
+	if f.CheckFailure == "" {
+		return text
+	}
+	return text + ": " + f.CheckFailure
+}
+
 // ReasonOf returns the reason of a refusal. It names a sickness even if the caller may not read the details.
 func ReasonOf(c *wire.Consumer) string {
 	if c.Sick {

@@ -40,8 +40,7 @@ func (n *narrator) describeFailure(t turn) error {
 	case steering.Relapsed:
 		return withSickness(errRelapsed, s)
 	case steering.Flapped:
-		return fmt.Errorf("%s has failed three health checks with the change, and no consumer without it has%s",
-			s.Flapping.Name, term.Mark(s.Flapping.CheckFailure != "", ": "+s.Flapping.CheckFailure))
+		return errors.New(steering.DescribeFlapping(s.Flapping))
 	case steering.Stalled:
 		return n.describeTimeout(t)
 	case steering.Blocked:
