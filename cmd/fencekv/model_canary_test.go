@@ -175,13 +175,13 @@ func (w *world) drawBadWrite() {
 // endBadWrite judges how far a value has come since some time, and replaces it.
 func (w *world) endBadWrite(bad *fleetChange, since time.Time) {
 	w.check(func() { w.checkSpread(bad, since) })
-	if !bad.retired && w.oneIn(2) {
+	if since.Equal(bad.written) && w.oneIn(2) { // the value has come with its own write
 		w.mustRun(fmt.Sprintf("rollback %s --only %d", bad.layer, bad.revision))
 	} else {
 		w.change(&fleetChange{layer: bad.layer, name: bad.name, method: "put", corrects: true})
 	}
 	w.awaitStoreValues(2*healthyWithin + expiry)
-	w.check(func() { w.checkSpread(bad, since) })
+	w.check(func() { w.countSpread(bad, since) })
 }
 
 // drawLostCanary takes the canary of a bad write away for good.
@@ -210,16 +210,17 @@ func (w *world) drawStagedCorrection() {
 	if w.oneIn(3) {
 		w.pass(checkInterval)
 		w.abort(fix)
-		w.finish(fix)
+		w.await(time.Minute, func() bool { return fix.exited }) // finish would judge it as an undo for sickness
 		w.pass(checkInterval + trialTime)
 		w.endBadWrite(bad, bad.written)
 		return
 	}
 	w.finish(fix)
-	w.check(func() { w.checkSpread(bad, bad.written) })
 	if fix.code != 0 {
 		w.endBadWrite(bad, bad.written)
+		return
 	}
+	w.check(func() { w.countSpread(bad, bad.written) })
 }
 
 // drawReturnOfOldValue brings a value back that doesn't work any more, by a restore or a rollback.
@@ -232,8 +233,9 @@ func (w *world) drawReturnOfOldValue() {
 	w.recover()
 	w.pass(expiry)
 	since := time.Now()
-	w.locked(func() { old.sickens, old.failsAfter, old.retired, next.aborted = true, atStart, true, true })
-	if w.oneIn(3) {
+	isRollback := w.oneIn(3)
+	w.locked(func() { old.sickens, old.failsAfter, old.retired, next.aborted = true, atStart, !isRollback, true })
+	if isRollback {
 		w.mustRun(fmt.Sprintf("rollback %s --only %d", s.own(), next.revision))
 	} else {
 		w.restore()
@@ -351,8 +353,8 @@ func (w *world) excuseWrite(e exception) {
 }
 
 // checkSpread judges each program that has got a bad value since some time, after another instance of its service.
-func (w *world) checkSpread(bad *fleetChange, since time.Time) {
-	tally.add("checked: promise "+badWriteStops, 1)
+// It returns the exceptions that this needs.
+func (w *world) checkSpread(bad *fleetChange, since time.Time) map[exception]bool {
 	needed := map[exception]bool{}
 	for _, s := range w.services {
 		var victims []*program
@@ -368,14 +370,20 @@ func (w *world) checkSpread(bad *fleetChange, since time.Time) {
 			}
 		}
 	}
-	for e := range needed {
-		w.excuseWrite(e)
-	}
 	for _, i := range w.instances("") {
 		cache, _ := os.ReadFile(i.file(".cache")) // most have none
 		if len(needed) == 0 && bad.failsAfter == atStart && bytes.Contains(cache, []byte(`"`+bad.value+`"`)) {
 			w.breaks(badWriteStops, "the cache of %s has %s", i.name, bad.value)
 		}
+	}
+	return needed
+}
+
+// countSpread is the last checkSpread of a story.
+func (w *world) countSpread(bad *fleetChange, since time.Time) {
+	tally.add("checked: promise "+badWriteStops, 1)
+	for e := range w.checkSpread(bad, since) {
+		w.excuseWrite(e)
 	}
 }
 
