@@ -84,6 +84,13 @@ func (f *balancedFleet) put(mode string) {
 	}
 }
 
+// accept gives the writes so far to all instances, so that only their turns decide.
+func (f *balancedFleet) accept() {
+	if _, err := f.store.Client().Put(f.Context(), "rollouts/app/"+wire.AcceptedSuffix, []byte(wire.FormatNumber(wire.MaxNumber))); err != nil {
+		f.Fatal(err)
+	}
+}
+
 // reportOther writes the report of a further instance.
 func (f *balancedFleet) reportOther(report string) {
 	if _, err := f.store.Client().Put(f.Context(), "rollouts/app/"+wire.ConsumerInfix+"other", []byte(report)); err != nil {

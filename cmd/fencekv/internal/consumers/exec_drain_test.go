@@ -51,8 +51,10 @@ func TestDrain(t *testing.T) {
 		},
 		"a later change waits for another turn": func(f *balancedFleet) {
 			first := f.beginDrain("new")
+			f.accept()
 			f.await(func(i *balancedInstance) bool { return i == first && i.isReady() })
 			f.put("newer")
+			f.accept()
 			if f.await(func(i *balancedInstance) bool { return !i.isReady() }) == first {
 				f.Error("frequent changes would never reach the other instance")
 			}
@@ -105,11 +107,17 @@ func TestNoDrain(t *testing.T) {
 		withFleet(t, 1, 1, func(f *balancedFleet) { expectQuick(f, 1) })
 	})
 	t.Run("all have their turn at once", func(t *testing.T) {
-		withFleet(t, 2, 2, func(f *balancedFleet) { expectQuick(f, 2) })
+		withFleet(t, 2, 2, func(f *balancedFleet) {
+			f.put("new")
+			f.accept()
+			f.pass(testDrain - time.Second)
+			f.expect("new", 2)
+		})
 	})
 	t.Run("all are sick", func(t *testing.T) {
 		withFleet(t, 4, 1, func(f *balancedFleet) {
 			f.put("sick")
+			f.accept()
 			f.pass(5 * time.Minute)
 			f.expect("sick", 4)
 			expectQuick(f, 8)
@@ -167,6 +175,7 @@ func TestReadinessAtStartAndEnd(t *testing.T) {
 func TestStopDuringDrain(t *testing.T) {
 	withFleet(t, 3, 1, func(f *balancedFleet) {
 		i := f.beginDrain("new")
+		f.accept() // or it would start with the old values
 		began := time.Now()
 		i.stop()
 		if took := time.Since(began); took > 3*startTime || i.isReady() {
