@@ -98,11 +98,20 @@ func (i *instance) collectRecovery(u undoneChange) (f recoveryFacts) {
 			}
 		}
 		if p.hasLostReports() {
-			f.workedBefore = oldest != nil && oldest.Running != 0 && (oldest.Failed == 0 || oldest.Failed >= u.change)
+			f.workedBefore = oldest != nil && i.seemsToHaveWorked(oldest, u.change)
 			return f
 		}
 	}
 	return f
+}
+
+// seemsToHaveWorked is for an instance whose oldest kept report already has a change. If it has passed with that, the
+// change may have cured it, unless its service works without the change now.
+func (i *instance) seemsToHaveWorked(oldest *wire.ConsumerReport, change uint64) bool {
+	if newVersion(oldest.Running, oldest.RunningHeld).has(change) {
+		return slices.ContainsFunc(i.service.instances, func(other *instance) bool { return other != i && other.newest().isPassing() })
+	}
+	return oldest.Running != 0 && (oldest.Failed == 0 || oldest.Failed >= change)
 }
 
 // isWrittenAgain reports whether a rollback has replaced a value of some keys, and later keys have that value again.
