@@ -43,6 +43,8 @@ func (w *world) drawFlakyChecks() {
 		case c.code == 0:
 		case w.hasFailedChecksAlone(c):
 			tally.add("false undo: "+kind, 1)
+		case w.hasSickenedByChance(c):
+			tally.add("false undo for three failures in a row: "+kind, 1)
 		default:
 			w.breaks(adviceHeals, "the rollout of %s has failed:\n%s", c.value, c.output)
 		}
@@ -84,6 +86,20 @@ func (w *world) hasFailedChecksAlone(c *fleetChange) bool {
 		}
 	}
 	return false
+}
+
+// hasSickenedByChance reports whether a program that works with a change has failed three checks in a row.
+func (w *world) hasSickenedByChance(c *fleetChange) bool {
+	return slices.ContainsFunc(w.services, func(s *fleetService) bool {
+		return s.has(func(p *program) bool {
+			for n := 2; n < len(p.failedChecks); n++ {
+				if p.values.has(c) && p.failedChecks[n].Sub(p.failedChecks[n-2]) < sickeningTime-delivery {
+					return true
+				}
+			}
+			return false
+		})
+	})
 }
 
 // hasFailedChecks reports whether the program ran between two moments, and had failed enough checks by the second.

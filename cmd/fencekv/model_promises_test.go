@@ -368,13 +368,13 @@ func (w *world) checkSuspects(v view) {
 
 // hasAccidents reports whether an instance has failed for its own reasons, or may seem to have.
 func (w *world) hasAccidents() bool {
-	return !w.failover.IsZero() || slices.ContainsFunc(w.instances(""), func(i *instance) bool {
+	return !w.failover.IsZero() || slices.ContainsFunc(w.changes, w.hasSickenedByChance) || slices.ContainsFunc(w.instances(""), func(i *instance) bool {
 		return slices.ContainsFunc(i.failures, func(f fleetFailure) bool { return f.cause == nil })
 	})
 }
 
 func (w *world) precedesAccident(c *fleetChange) bool {
-	return slices.ContainsFunc(w.instances(c.layer), func(i *instance) bool {
+	return w.hasSickenedByChance(c) || slices.ContainsFunc(w.instances(c.layer), func(i *instance) bool {
 		return slices.ContainsFunc(i.failures, func(f fleetFailure) bool {
 			return f.cause == nil && w.knownAt(f.at, f.silent).After(c.written) && !w.hasBegunBefore(i, f, c)
 		})
@@ -506,7 +506,7 @@ func (w *world) checkUndo(c *fleetChange) {
 	if c.corrects {
 		promise = correctionArrives
 	}
-	if !c.isBad() && !c.aborted && !w.isDisturbed(c) && !w.hasFailedChecksAlone(c) {
+	if !c.isBad() && !c.aborted && !w.isDisturbed(c) && !w.hasFailedChecksAlone(c) && !w.hasSickenedByChance(c) {
 		w.breaks(promise, "%s is undone, although nothing has begun to fail since", c.value)
 	}
 }
