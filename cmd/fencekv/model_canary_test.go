@@ -174,8 +174,12 @@ func (w *world) drawBadWrite() {
 
 // endBadWrite judges how far a value has come since some time, and replaces it.
 func (w *world) endBadWrite(bad *fleetChange, since time.Time) {
-	w.check(func() { w.checkSpread(bad, since) })
-	if since.Equal(bad.written) && w.oneIn(2) { // the value has come with its own write
+	var isWrittenAgain bool
+	w.check(func() {
+		w.checkSpread(bad, since)
+		isWrittenAgain = slices.ContainsFunc(w.writes, func(s storedWrite) bool { return s.key == bad.layer+bad.name && s.revision > bad.revision })
+	})
+	if !isWrittenAgain && w.oneIn(2) {
 		w.mustRun(fmt.Sprintf("rollback %s --only %d", bad.layer, bad.revision))
 	} else {
 		w.change(&fleetChange{layer: bad.layer, name: bad.name, method: "put", corrects: true})
