@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -23,6 +24,34 @@ func TestLeaderRecordsWhoFailed(t *testing.T) {
 		s.fencekv("access secret reader "+secret+s.asAdmin, "", 0, "")
 		s.fencekv("rollout status app/ --auth-token-file "+secret, "", 0, `rolled-back.*\nended by`)
 		s.fencekv("history app/password --auth-token-file "+secret, "", 0, `(?m): a consumer has failed with the change$`)
+	})
+}
+
+// If this fails, the record shows what a consumer has said to those who may not read its report.
+func TestLeaderQuotesOnlyItsOwnPrefix(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.fencekv("put secrets/web/key 1"+s.asAdmin, "", 0, "")
+		s.fencekv("put web/size 1"+s.asAdmin, "", 0, "")
+		type settings struct{ Size int }
+		config, err := client.FollowConfig(s.t.Context(), s.store.Connect(client.Config{AuthToken: s.secret}), client.ConfigOptions[settings]{
+			Layers: []string{"web/", "secrets/web/"}, Name: "w4", OnError: func(error) {},
+			Check: func(v *settings) error {
+				if v.Size == 1 {
+					return nil
+				}
+				time.Sleep(5 * time.Second)
+				return errors.New("private")
+			},
+		})
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		defer config.Close()
+		j := s.launch("apply - web/"+s.asAdmin, "size: 2")
+		time.Sleep(2 * time.Second)
+		j.kill()
+		time.Sleep(time.Minute)
+		s.fencekv("rollout status web/"+s.asAdmin, "", 0, `failure +w4 refused the values\n`)
 	})
 }
 

@@ -53,7 +53,8 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 
 // RolloutStatus answers a query for a principal. It adds the rights, the time and the node's index to the query.
 func (h *Handlers) RolloutStatus(ctx context.Context, state *fsm.State, who fsm.Who, q rollouts.Query) *wire.RolloutStatus {
-	q.MayRead = func(key string) bool { return state.Allows(who, fsm.RightRead, key) }
+	limit := q.MayRead
+	q.MayRead = func(key string) bool { return (limit == nil || limit(key)) && state.Allows(who, fsm.RightRead, key) }
 	q.Now, q.Index, q.Written = h.Access.Clock.Now(), &h.reports, writtenReports(ctx, h.Watches.Node)
 	return q.Status(state)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"runtime/debug"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -131,8 +132,13 @@ func (r *run) undoOnly(ctx context.Context) error {
 	return r.end(ctx, r.live.Record, step, status)
 }
 
+// status has no text from the reports under other prefixes. The record may quote it, and has other readers than those.
 func (r *run) status(ctx context.Context) *wire.RolloutStatus {
-	s := r.leader.Status(ctx, r.state, r.principal(), rollouts.Query{Prefix: r.prefix, Limit: listedConsumers, Stages: true})
+	mayQuote := func(key string) bool {
+		below, isReport := strings.CutPrefix(key, wire.RolloutPrefix)
+		return !isReport || strings.HasPrefix(below, r.prefix)
+	}
+	s := r.leader.Status(ctx, r.state, r.principal(), rollouts.Query{Prefix: r.prefix, Limit: listedConsumers, Stages: true, MayRead: mayQuote})
 	s.StoreRevision = r.state.Revision()
 	return s
 }
