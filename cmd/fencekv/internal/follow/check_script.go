@@ -10,11 +10,11 @@ var (
 	urlWithQuery = regexp.MustCompile(`[\w}\]][:/][^\s;|&<>]*\?[^\s;|&<>]+(&\w[^\s;|&<>]*)+`)
 
 	// curlCommand matches the name of curl where a command begins.
-	curlCommand = regexp.MustCompile(`((?:^|&&|\|\|)\s*(?:exec\s+)?(?:\S*/)?curl)\s`)
+	curlCommand = regexp.MustCompile(`((?:^|&&|\|\|)\s*(?:exec\s+)?(?:timeout\s+\d\S*\s+)?(?:\S*/)?curl)\s`)
 	// judgesResponse matches a script that may look at the response itself, or wants a request to fail.
-	judgesResponse = regexp.MustCompile("[^|]\\|[^|]|[;`!\n]|\\$\\(")
+	judgesResponse = regexp.MustCompile("[^|]\\|[^|]|[`!\n]|\\$\\(")
 	// failOption matches the options that say whether curl fails for a status.
-	failOption = regexp.MustCompile(`\s(-[[:alnum:]]*[fK]|--fail|--no-fail|--config)`)
+	failOption = regexp.MustCompile(`curl(\s.*)?\s(-[[:alnum:]]*[fK]|--fail|--no-fail|--config)`)
 )
 
 // Script returns the script to run. It corrects two slips with which a request would pass on a 503:
@@ -26,8 +26,9 @@ func (c Check) Script() string {
 	if !strings.ContainsAny(script, `'"\`) {
 		script = urlWithQuery.ReplaceAllStringFunc(script, func(url string) string { return strings.ReplaceAll(url, "&", `\&`) })
 	}
-	if !judgesResponse.MatchString(c.trimmed()) && !failOption.MatchString(script) {
-		script = curlCommand.ReplaceAllString(script, "$1 --fail ")
+	last := strings.LastIndexByte(script, ';') + 1 // only what follows decides the exit code
+	if !judgesResponse.MatchString(c.trimmed()) && !failOption.MatchString(script[last:]) {
+		script = script[:last] + curlCommand.ReplaceAllString(script[last:], "$1 --fail ")
 	}
 	return script
 }

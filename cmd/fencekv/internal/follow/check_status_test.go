@@ -38,6 +38,8 @@ func TestChecksFollowTheStatus(t *testing.T) {
 		"curl -s 'ADDRESS/?a=1&b=2'",
 		"curl -s $URL >/dev/null 2>&1 || exit 1",
 		`true && exec curl -s "$URL"`,
+		`test -f /dev/null || curl -s "$URL"`,
+		`cd /; timeout 5 curl -s "$URL"`,
 		"curl -sf http://ADDRESS/?a=1&b=2",
 	} {
 		check := Check(strings.ReplaceAll(text, "ADDRESS", host+":"+port))
@@ -60,6 +62,7 @@ func TestDeliberateScriptsStay(t *testing.T) {
 		"curl localhost --fail-with-body",
 		"curl -s localhost | grep maintenance",
 		"test $(curl -so /dev/null -w %{http_code} localhost) = 401",
+		"curl -so page localhost; grep ok page",
 		"! curl -s localhost:1",
 		"curl -f 'host:8080/?a=1&b=2'",
 		`curl -f host:8080/?a=1\&b=2`,
