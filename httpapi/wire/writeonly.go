@@ -4,7 +4,8 @@ package wire
 type WriteOnlyQuery struct {
 	Keys []string `json:"keys"`
 
-	// ValueBase64 asks which earlier versions of the only key have this value. It needs the rights to read and to write.
+	// ValueBase64 asks which earlier versions of the only key have this value, or a password that it
+	// contains and the key has lost. It needs the rights to read and to write.
 	ValueBase64 *[]byte `json:"valueBase64,omitempty"`
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/view"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/text/redact"
 	"github.com/fencekv/fencekv/schema"
 )
 
@@ -203,17 +204,28 @@ func (h *Handlers) FindWriteOnly(w http.ResponseWriter, c *call.Call) error {
 	return nil
 }
 
-// findVersions returns the earlier versions of a key that have a value, among those that its history lists.
+// findVersions returns the earlier versions of a key that have a value, among those that its history lists. A version
+// also counts if the value brings back a password from inside it, as that of a URL.
 func findVersions(state *fsm.State, key string, value []byte) (versions []uint64) {
 	e := state.Entry(key)
 	if e == nil {
 		return nil
 	}
+	added := map[string]bool{}
+	for _, password := range redact.FindInnerPasswords(value) {
+		added[password] = true
+	}
+	for _, password := range redact.FindInnerPasswords(e.Now.Data) {
+		delete(added, password)
+	}
+	returns := func(old []byte) bool {
+		return len(added) > 0 && slices.ContainsFunc(redact.FindInnerPasswords(old), func(password string) bool { return added[password] })
+	}
 	for v := range state.Values(e) {
 		if e.Now.Version-v.Version > wire.MaxPage {
 			break
 		}
-		if v != e.Now && !v.Deleted && subtle.ConstantTimeCompare(v.Data, value) == 1 {
+		if v != e.Now && !v.Deleted && (subtle.ConstantTimeCompare(v.Data, value) == 1 || returns(v.Data)) {
 			versions = append(versions, v.Version)
 		}
 	}

@@ -26,6 +26,14 @@ func FindPasswords(key string, value []byte) []Span {
 	return mergeSpans(slices.Concat(findPrivateKeys(value), findInURLs(value), findSettings(value)))
 }
 
+// FindInnerPasswords returns the passwords that a value contains, whatever its key is.
+func FindInnerPasswords(value []byte) (passwords []string) {
+	for _, span := range FindPasswords("", value) {
+		passwords = append(passwords, string(value[span.Start:span.End]))
+	}
+	return passwords
+}
+
 // NamesPassword reports whether any text would be a password under a key.
 func NamesPassword(key string) bool {
 	return !isSchema(key) && (InSecretFolder(key) || isPassword(key, []byte("text")))
@@ -40,13 +48,14 @@ func InSecretFolder(key string) bool {
 func isSchema(key string) bool { return strings.HasPrefix(key, "_schema/") }
 
 // patterns are compiled on first use, because most programs that import this package need none.
-var patterns = sync.OnceValue(func() (p struct{ name, noText, privateKey, urlPassword, setting *regexp.Regexp }) {
+var patterns = sync.OnceValue(func() (p struct{ name, hump, noText, privateKey, urlPassword, setting *regexp.Regexp }) {
 	const (
-		word      = `(pass(?:word|wd|phrase)s?)|(?:^|[^a-z]|db|api)(?:pass|pwd|pw)|secrets?|token|credentials?|app[-_.]?key|` + keyKinds + `[-_./]?keys?`
-		qualifier = `[-_./]?(?:\d+|old|new|next|previous|current|primary|secondary|prod|production|staging|dev|test|base|base64|b64|hash|value)`
+		word      = `(pass(?:word|wd|phrase)s?)|(?:^|[^a-z]|db|api)(?:pass|pwd|pw)|secrets?|token|credentials?|authorization|app[-_.]?key|` + keyKinds + `[-_./]?keys?`
+		qualifier = `[-_./]?(?:\d+|old|new|next|previous|current|primary|secondary|prod|production|staging|dev|test|ro|rw|base|base64|b64|hash|value)`
 	)
 	// The end of a name says what its value is, so password_file and max_tokens are none.
-	p.name = regexp.MustCompile(`(?:` + word + `)(?:` + qualifier + `)*$`)
+	p.name = regexp.MustCompile(`(?:` + word + `)(?:` + qualifier + `)*$|(?:passwords|api[-_]?keys)/[^/]+$`)
+	p.hump = regexp.MustCompile(`([a-z])(P(?:ass|wd|w))`)
 	p.noText = regexp.MustCompile(`(?i)^(?:true|false|yes|no|on|off|null|\[\]|\{\}|(-?\d[\d._]*))$`)
 	p.privateKey = regexp.MustCompile(`(?s)-----BEGIN [A-Z0-9 ]*PRIVATE KEY[A-Z ]*-----.*?(?:-----END [A-Z0-9 ]*-----|$)|AGE-SECRET-KEY-1\w+|` +
 		`LS0tLS1CRUdJTi(?:BQUklWQVRF|BSU0EgUFJJ|BFQyBQUklW|BPUEVOU1NI)[\w+/=]*`) // the same in base64
@@ -60,12 +69,13 @@ var patterns = sync.OnceValue(func() (p struct{ name, noText, privateKey, urlPas
 const keyKinds = `(?:api|access|secret|private|signing|encryption|master|license|account|auth|shared|webhook|hmac|jwt)`
 
 // nameHints are parts of all names of passwords. Looking for them is much faster than a pattern.
-var nameHints = []string{"pass", "pw", "secret", "token", "credential", "key"}
+var nameHints = []string{"pass", "pw", "secret", "token", "credential", "authorization", "key"}
 
 // isPassword reports whether a name announces a password, and its value can be one. A number is none, unless
 // the name says password itself.
 func isPassword(name string, value []byte) bool {
-	found := patterns().name.FindStringSubmatch(strings.ToLower(name[max(0, len(name)-maxName):]))
+	name = patterns().hump.ReplaceAllString(name[max(0, len(name)-maxName):], "${1}_$2") // as in smtpPass
+	found := patterns().name.FindStringSubmatch(strings.ToLower(name))
 	if found == nil {
 		return false
 	}

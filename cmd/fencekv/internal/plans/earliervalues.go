@@ -9,6 +9,7 @@ import (
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/redact"
 )
 
 // earlierValues compares the earlier versions of a key with values. It reads no password. The node compares those,
@@ -29,7 +30,7 @@ func (e *earlierValues) has(ctx context.Context, v wire.ValueMeta, value *tree.V
 	switch {
 	case value == nil || v.Deleted:
 		return value == nil && v.Deleted, nil
-	case v.Size != len(value.Data):
+	case v.Size != len(value.Data) && (!e.isPassword || redact.FindInnerPasswords(value.Data) == nil):
 		return false, nil
 	case e.isPassword:
 		versions, err := e.findPassword(ctx, value.Data)

@@ -154,7 +154,7 @@ func (a *authors) rank(of author, k keyPast) origin {
 		return byPipeline
 	case a.isOnCall && a.deployments[of] > a.deployments[a.applier]:
 		return byPipeline
-	case of == a.pipeline && !isErased:
+	case of == a.pipeline && a.deployments[of] >= minPipelineChanges && !isErased:
 		return byPipeline
 	}
 	return byOther

@@ -125,6 +125,9 @@ func judgeHotfix(k keyPast, prefix prefixPast) (verdict, keyWrite) {
 // or may have an old checkout.
 func (k keyPast) judgePipeline(at int, prefix prefixPast) (verdict, keyWrite) {
 	last := k.writes[at]
+	if k.isPassword && !k.deletes && hasPlanned(k.writes[at+1:]) { // it may have leaked
+		return revertsHotfix, last
+	}
 	earlier, hasOwn := k.since(at, keyWrite.isOwn)
 	takesBackAdd := k.deletes && !hasOwn && k.isComplete && last.Revision > prefix.firstChange
 	if takesBackAdd || hasPlanned(earlier) {
