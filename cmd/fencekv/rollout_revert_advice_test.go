@@ -32,7 +32,7 @@ func TestStatusAdvisesRevertAfterOutage(t *testing.T) {
 			`stuck: 0 of 4 consumers healthy with the new values, 1 refused, 3 waiting \(3 work with the previous values\)\n`,
 			`refused +\d+ +fails its health check: no database\n(.* waiting, held back +before \d+\n){3}`,
 			`stayed sick with it\nThe change is probably bad: the health check fails in 1 consumer with it, and passes without it\n.*\n` +
-				`To revert it: run apply --take-over with the files from before the change\n` +
+				`To revert it: run apply with the files from before the change\n` +
 				`To undo it: fencekv rollout abort app/ --revision \d+ --addr \S+\nTo replace it with a correction: .*\n\z`,
 		} {
 			c.fencekv("rollout status app/", "", wire.ExitRollout, want)

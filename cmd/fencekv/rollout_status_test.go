@@ -44,7 +44,7 @@ func TestStatusOfUntestedChange(t *testing.T) {
 		for _, want := range []string{
 			`untested +a service was sick before the change`,
 			`the rollout is stuck: its change is untested, because a service was sick`,
-			`To replace it with a correction: run apply --take-over`,
+			`To replace it with a correction: run apply with`,
 			`To continue it when the consumers work again: run the same apply again`,
 		} {
 			c.fencekv("rollout status app/", "", wire.ExitRollout, want)

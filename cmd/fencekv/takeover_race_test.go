@@ -27,6 +27,7 @@ func TestDefaultTakeOverSparesCure(t *testing.T) {
 		j.kill()
 		time.Sleep(30 * time.Second)
 		const next = "{password: new, size: 2}"
+		s.launch("diff - app/"+s.asCI, next).ends(0, "warning: apply would fail now: .*has cured some consumers")
 		s.merge(next, "").ends(wire.ExitUsage, `(?s)has cured some consumers.*fencekv rollout accept .*--take-over`)
 		s.have("password=new", "w1")
 		s.merge(next, "--unattended").ends(0, "(?s)aborted the stuck rollout.*rolled out: 3 of 3")

@@ -4035,7 +4035,7 @@ components:
 
     Rollout:
       type: object
-      description: A change that `fencekv apply --rollout` has written.
+      description: A change that `fencekv apply` has rolled out.
       required: [prefix, phase, holder, token, revision, previous, changes, at]
       properties:
         prefix: {type: string}
@@ -4170,7 +4170,7 @@ components:
 
     Trials:
       type: object
-      description: What `apply --rollout --repeat-trial` must know. It is absent below cluster level 6.
+      description: What `apply` must know to repeat trials. It is absent below cluster level 6.
       properties:
         obstacle: {type: string, description: Why a rollout can't repeat trials.}
         unfilled: {type: integer, format: int64, description: "Places that wait for a successor, and must not pass."}

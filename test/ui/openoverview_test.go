@@ -114,7 +114,7 @@ func TestOverviewThroughIncident(t *testing.T) {
 	killPipeline()
 	const died = "The pipeline died before the rollout ended. Its values are still in the store."
 	p.seeFindings("Stuck", "The rollout of app/billing/ is stuck", notPassed, needsRight, died,
-		"When the consumers work again, run fencekv apply --take-over with the same files to continue. With corrected files, you can run it at any time.",
+		"When the consumers work again, run fencekv apply with the same files to continue. With corrected files, you can run it at any time.",
 		lastChange, counts, "Abort")
 
 	canary.State, canary.Sick, canary.Failed = wire.ConsumerRefused, true, change
@@ -122,7 +122,7 @@ func TestOverviewThroughIncident(t *testing.T) {
 	service.report(canary)
 	p.seeFindings("Unhealthy", "web-1 fails its health check after a change of app/billing/", needsRight,
 		"Caused by this change of app/billing/: More workers", "admin · TIME · revision N", died,
-		"Revert or correct the files, and run fencekv apply --take-over with them.", "Abort")
+		"Revert or correct the files, and run fencekv apply with them.", "Abort")
 
 	p.press("Abort")
 	p.see("counts as a hotfix")

@@ -161,7 +161,7 @@ func TestUntestedRollout(t *testing.T) {
 			`{"name":%q,"prefixes":["app/"],"state":%q,"revision":%d,"running":%d,"checkFailure":"status <b>503</b>"}`, name, state, change, previous))
 	}
 
-	const why, wayOn = "The change is untested, because a service was sick before the change", "When the consumers work again, run fencekv apply --take-over"
+	const why, wayOn = "The change is untested, because a service was sick before the change", "When the consumers work again, run fencekv apply with"
 	p := open(t, n.URL+"/ui/#/overview")
 	p.see("Untested", why, "That is over", wayOn)
 	p.checkLooks("overview-untested")

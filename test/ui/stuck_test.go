@@ -140,7 +140,7 @@ func TestNodeContinuesRollout(t *testing.T) {
 	failing.Causes[0].Found, failing.Causes[0].Rollout = true, &wire.RolloutRef{Prefix: "app/", Phase: wire.PhaseStuck, Revision: 9}
 	node.status.Store(failing)
 	p.see("It is about to undo the change", "node n2 continues the rollout")
-	p.seeNo("--take-over")
+	p.seeNo("fencekv apply")
 	p.checkLooks("overview-continued-failing")
 
 	node.status.Store(unattended("n2"))
@@ -152,7 +152,7 @@ func TestNodeContinuesRollout(t *testing.T) {
 	refused := stuckInFirstStage()
 	refused.Rollout.Obstacle = "its record is too old"
 	node.status.Store(refused)
-	p.see("No node continues it, because its record is too old", "--take-over")
+	p.see("No node continues it, because its record is too old", "fencekv apply")
 	p.checkLooks("rollout-obstacle")
 
 	queued := unattended("")

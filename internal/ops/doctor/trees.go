@@ -49,7 +49,7 @@ func checkChanges(c *Check, f *facts) string {
 		case lagging[prefix] > 0:
 			warn("The last change of %q is stuck. Consumers that lag: %d.", prefix, lagging[prefix])
 		case stuck[prefix] > 0 && continued[prefix] == 0:
-			c.add(Warn, advice+" Read that first. `fencekv apply --take-over` or `--unattended` then continues the rollout, or replaces it with a revert or a correction.",
+			c.add(Warn, advice+" Read that first. `fencekv apply` then continues the rollout, or replaces it with a revert or a correction.",
 				"The rollout of %q is stuck, because its pipeline has ended.", prefix)
 			f.needs(showRollout, folderOf(prefix))
 		}

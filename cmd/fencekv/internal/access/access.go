@@ -65,7 +65,7 @@ give it rights on a prefix. Its secrets or certificates prove who it is.
 
 You can grant read, write, lock, admin and rollout on any prefix. A service
 needs rollout to report whether a change works, and a pipeline needs it for
-apply --rollout. The rights backup, restore, members, metrics, access and audit
+its rollouts. The rights backup, restore, members, metrics, access and audit
 exist only on /.
 
 Most of these commands need the access right. The audit right is enough for

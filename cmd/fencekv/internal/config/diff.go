@@ -61,8 +61,8 @@ present. fencekv history lists the versions and revisions.
   PREFIX/@REVISION  a tree at a revision
   PREFIX/           a tree now; write PREFIX/@now if a directory has that name
 ` + help.Details + `
-Values that a schema marks as writeOnly are hidden. A saved plan contains the
-new ones in plain text, but not the old ones.
+Passwords are hidden. A saved plan contains the new ones in plain text, but not
+the old ones.
 
 See docs/reference/trees.md for --from-prefix, --override and --exclude.`,
 		Example: `  fencekv diff prod.target.yaml --out prod.plan

@@ -103,7 +103,7 @@ func (r *Flags) TurnOffWithoutConsumers(ctx context.Context, c *cli.Caller, pref
 // refuseForNow returns a refusal that is about the state of the fleet or the cluster. A preview only warns of it,
 // because that state may change before the plan is applied.
 func (p *preparation) refuseForNow(refusal error) error {
-	if refusal == nil || !p.dry || !p.isRequired() {
+	if refusal == nil || !p.dry || p.givesWayTo(refusal) != nil {
 		return refusal
 	}
 	cli.Notef(p.app, "warning: apply would fail now: %v\n", refusal)

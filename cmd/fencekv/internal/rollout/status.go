@@ -30,7 +30,7 @@ func statusCommand(a *cli.App) *cobra.Command {
 		Use:   "status [PREFIX/]",
 		Short: "Show which consumers run the keys under a prefix",
 		Long: `Show which consumers run the keys under a prefix, who has made their
-newest change, and how the latest apply --rollout went. Without PREFIX/, list
+newest change, and how the latest rollout went. Without PREFIX/, list
 all followed prefixes and the latest rollout of each.
 
 Consumers are exec --watch, render --watch, and programs that report:

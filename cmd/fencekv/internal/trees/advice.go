@@ -139,14 +139,14 @@ func adviseRevert(ctx context.Context, caller *cli.Caller, s *wire.RolloutStatus
 		lines = append(lines, "Another service has recovered with this change, and an undo may make it sick again")
 	} else {
 		lines = append(lines,
-			"To revert it: run apply --take-over with the files from before the change",
+			"To revert it: run apply with the files from before the change",
 			"To undo it: "+EndCommand(caller, "abort", s.Prefix, s.Rollout.Revision))
 	}
 	return strings.Join(lines, "\n")
 }
 
 // AdviseTakeOver is the way on from a stuck rollout that holds instances back.
-const AdviseTakeOver = "To replace it with a correction: run apply --take-over with the corrected files"
+const AdviseTakeOver = "To replace it with a correction: run apply with the corrected files"
 
 // AdviseStuck says how to end the stuck rollout of a revision.
 func AdviseStuck(caller *cli.Caller, prefix string, revision uint64) string {

@@ -191,15 +191,12 @@ function whatNodesDo({ unattended, obstacle, waitsForPlace }) {
 
 /**
  * Says how a pipeline gets past a stuck rollout.
- * @param {{rollout?: any, untested?: {case: string, over?: boolean}, cures?: boolean,
- *   heldBack?: HeldBack, failingChecks?: object}} status
+ * @param {{untested?: {case: string, over?: boolean}, cures?: boolean, heldBack?: HeldBack,
+ *   failingChecks?: object}} status
  * @param {boolean} blamed
  */
-function nextRun({ rollout, untested, cures, heldBack, failingChecks }, blamed) {
-  const { stage } = rollout;
-  const holdsBack = stage && stage.number <= stage.sizes.length;
-  const flag = holdsBack && !rollout.unattended ? " --take-over" : "";
-  const command = h("code", `fencekv apply${flag}`);
+function nextRun({ untested, cures, heldBack, failingChecks }, blamed) {
+  const command = h("code", "fencekv apply");
   if (blamed) return h("p", "Revert or correct the files, and run ", command, " with them.");
   const cureWarning = cures &&
     "A service has recovered with this change, and an abort may make it sick again. ";
