@@ -149,6 +149,13 @@ var breaks = []intendedBreak{
 		},
 	},
 	{
+		changelog: "Pruned two or more keys with a file that has none of the stored ones",
+		edits: []edit{
+			{"test/system/migrate_test.go", "apply - app/ --prune --yes >", "apply - app/ --prune --yes --accept-file - >"},
+			{"test/system/migrate_test.go", "--in-parts --prune --yes", "--in-parts --prune --yes --accept-file big.json"},
+		},
+	},
+	{
 		changelog: "Ran `export` without `--typed`",
 		edits:     []edit{{"test/system/configuration_test.go", `"export", "app/web/")`, `"export", "app/web/", "--typed=false")`}},
 	},
@@ -160,6 +167,7 @@ var breaks = []intendedBreak{
 			{"docs/develop/client.md", "\tStrictCache: true,\n", ""},
 			{"client/test/convert_test.go", " Convert: convert,", ""},
 			{"client/test/convert_test.go", " Convert: true,", ""},
+			{"client/test/liveconfig_test.go", "\t\tsetMode(t, c, \"42\")\n\t\tcheckMode(t, config.Load(), \"swordfish\", \"cannot unmarshal number\")\n", ""},
 		},
 	},
 	{
@@ -208,6 +216,7 @@ var privateEdits = []edit{
 	{"test/kit/apicheck/check.go", "if Exempt(r.Method) {", "if true {"},
 	{"test/kit/harness/client.go", "d.DisallowUnknownFields()", ""},
 	{"client/tree/parse_test.go", "f.env:2: B has a zero byte", "f.env:2: has a zero byte"},
+	{"test/system/howto_test.go", "stage 1 of 3: one instance of each service\n1 of 1 admitted consumer healthy, 1 held back, baking for 1s\nwith", "…\nwith"},
 	{"test/system/company_test.go", "stage 1 of … (each)", "stage 1 of …"},
 	{"clients/python/tests/test_health_effects.py", "def test_forks_after_a_check_warn_once", "def forks_after_a_check_warn_once"},
 	{"test/clients/config_programs_test.go", ` StrictCache: os.Getenv("STRICT") != "",`, ""}, // so that the package compiles
