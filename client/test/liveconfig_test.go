@@ -136,8 +136,11 @@ func TestLiveConfigCallbacks(t *testing.T) {
 			config.Load().Close()
 			return nil
 		}}))
-		setMode(t, c, "42")
-		checkMode(t, config.Load(), "swordfish", "cannot unmarshal number")
+		if _, err := c.Client().Put(t.Context(), "web/mode", []byte("[42]"), client.ContentType(wire.TypeJSON)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		checkMode(t, config.Load(), "swordfish", "cannot unmarshal array")
 		setMode(t, c, "hunter2")
 		checkMode(t, config.Load(), "swordfish", "panic")
 		status, err := c.Client().RolloutStatus(t.Context(), "web/")

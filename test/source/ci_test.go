@@ -109,7 +109,7 @@ func TestStagesOfCI(t *testing.T) {
 // If this fails, a stage has dropped out of CI, or the full run uses a short form.
 func TestQuickAndFullCI(t *testing.T) {
 	for form, want := range map[string]struct{ stages, race, short string }{
-		"":     {"packages build test test-long system ui sql modules compat races check lint chart", "", "1"},
+		"":     {"packages build test test-long system races ui sql modules compat check lint chart", "", "1"},
 		"full": {"packages build test test-long system ui sql modules compat conformance deploy proxies soak loopback matrix/bun matrix/deno check lint chart platforms planted yaml explore rollouts", "1", ""},
 	} {
 		output, _ := runCI(t, "nothing", strings.Fields(form)...)
