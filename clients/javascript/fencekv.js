@@ -317,6 +317,7 @@ export class Client {
   }
 
   async seal(scope, id, ...rest) {
+    if (rest[0] instanceof Error) rest[0] = { requestBase: rest[0].requestBase };
     const { signal, requestBase, ...unknown } = optionsIn(rest);
     checkNoOptions(unknown);
     const request = { ...post(pathOf("seal", scope)), query: { id }, requestBase, signal };

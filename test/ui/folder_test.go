@@ -133,9 +133,9 @@ func TestWriteOnly(t *testing.T) {
 	t.Parallel()
 	n := harness.Start(t, 1).Nodes[0]
 	awaitLevel2(t, n)
-	commit(t, n.Client, "db/", "", map[string]string{"host": "alpha", "password": "hunter1"})
-	change := commit(t, n.Client, "db/", "", map[string]string{"host": "beta", "password": "hunter2"})
-	p := open(t, n.URL+"/ui/#/keys?key=db/password")
+	commit(t, n.Client, "db/", "", map[string]string{"host": "alpha", "pin": "hunter1"})
+	change := commit(t, n.Client, "db/", "", map[string]string{"host": "beta", "pin": "hunter2"})
+	p := open(t, n.URL+"/ui/#/keys?key=db/pin")
 	hidden := func(texts ...string) {
 		t.Helper()
 		p.see(texts...)
@@ -143,7 +143,7 @@ func TestWriteOnly(t *testing.T) {
 	}
 	const note = "it is a password or contains one"
 	p.see("hunter2")
-	n.Put(t, "_schema/db/@tree", `{"required":["host"],"properties":{"password":{"type":"string","writeOnly":true}}}`, nil)
+	n.Put(t, "_schema/db/@tree", `{"required":["host"],"properties":{"pin":{"type":"string","writeOnly":true}}}`, nil)
 	hidden(note)
 	p.click(`[aria-label="View v1"]`)
 	hidden("Value of v1")
@@ -161,14 +161,14 @@ func TestWriteOnly(t *testing.T) {
 	p.click(fmt.Sprintf(`[aria-label="Roll back revision %d"]`, change))
 	hidden("alpha", note)
 	p.press("Cancel")
-	p.click(`[aria-label="Edit db/password"]`)
+	p.click(`[aria-label="Edit db/pin"]`)
 	p.await(`document.querySelector("textarea").value == "" && !document.querySelector("dialog form").checkValidity()`)
 	p.fill("textarea", "hunter3")
 	p.checkLooks("edit-masked")
 	p.press("Review")
 	hidden("Your change", note)
 	p.save("Save", "rotation")
-	if got := string(n.Get(t, "db/password").Body); got != "hunter3" {
+	if got := string(n.Get(t, "db/pin").Body); got != "hunter3" {
 		t.Errorf("the password is %q", got)
 	}
 
