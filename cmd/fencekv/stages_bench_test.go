@@ -67,7 +67,7 @@ func benchmarkStages(b *testing.B, consumers int) {
 		}
 		healthy = int(s.Counts.Healthy)
 	}
-	rollOut := []string{"--rollout", "--stages", "1,25%", "--min-consumers", fmt.Sprint(consumers)}
+	rollOut := []string{"--stages", "1,25%", "--bake", "0s", "--min-consumers", fmt.Sprint(consumers)}
 	apply(rollOut...) // it opens all connections
 	firstRevision, usedBefore := revision(), processorTime(b)
 	for b.Loop() {
