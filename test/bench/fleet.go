@@ -36,6 +36,8 @@ type fleetOptions struct {
 	nodeCPUs      string
 	instanceCPUs  string
 	busyLoops     int           // beside the nodes
+	health        bool          // checks in the instances
+	oneService    bool          // has all instances
 	followerFirst bool          // among the endpoints; otherwise the leader
 	rotate        bool          // the endpoints, for each instance
 	ramp          time.Duration // of the start
@@ -66,6 +68,8 @@ func (o *options) addFleetFlags(f *flag.FlagSet, command string) {
 	f.StringVar(&o.fleet.nodeCPUs, "node-cpus", "0", "`processors` of the nodes in fleet, overload and processor, as for taskset -c")
 	f.StringVar(&o.fleet.instanceCPUs, "instance-cpus", "1", "`processors` of a fleet's instances, and of the callers of overload and processor")
 	f.IntVar(&o.fleet.busyLoops, "busy-loops", 0, "`number` of busy loops that share the nodes' processors once a fleet has started")
+	f.BoolVar(&o.fleet.health, "health", false, "give each instance a health check; only with -stores fencekv and -kinds config")
+	f.BoolVar(&o.fleet.oneService, "one-service", false, "put all instances of a fleet into one service")
 	f.BoolVar(&o.fleet.followerFirst, "follower-first", false, "make a follower the first endpoint of a fleet, instead of the leader")
 	f.BoolVar(&o.fleet.rotate, "rotate", false, "let each instance of fencekv begin the list of endpoints at another node")
 	f.DurationVar(&o.fleet.ramp, "ramp", 0, "spread the start of a fleet over this time, which counts towards -bound (default: all at once)")
@@ -78,6 +82,9 @@ func (o *fleetOptions) check() error {
 	}
 	if o.changes < 1 {
 		return errors.New("-changes must be 1 or more")
+	}
+	if o.health && (!slices.Equal(o.stores, []string{"fencekv"}) || !slices.Equal(o.kinds, []string{fleet.Config})) {
+		return errors.New("-health needs -stores fencekv and -kinds config")
 	}
 	if o.busyLoops < 0 {
 		return errors.New("-busy-loops must not be negative")
@@ -118,7 +125,10 @@ func measureFleets(ctx context.Context, o *options, keys *credentials, t *table)
 			addresses = []string{"one"}
 		}
 		for _, from := range addresses {
-			plan := fleet.Plan{Kind: kind, Instances: o.fleet.instances, ManyAddresses: from == "many", Ramp: o.fleet.ramp, Rotate: o.fleet.rotate}
+			plan := fleet.Plan{
+				Kind: kind, Instances: o.fleet.instances, ManyAddresses: from == "many", Ramp: o.fleet.ramp, Rotate: o.fleet.rotate,
+				Health: o.fleet.health, OneService: o.fleet.oneService,
+			}
 			var runs []*fleetRun
 			for _, name := range o.storesUnder(kind) {
 				plan.Etcd = name == "etcd"

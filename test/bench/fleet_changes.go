@@ -18,6 +18,10 @@ func (r *fleetRun) change(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	usedBefore, err := usageOf(r.store.processes())
+	if err != nil {
+		return err
+	}
 	var seconds []float64
 	failures := len(r.failures)
 	before := first
@@ -31,6 +35,15 @@ func (r *fleetRun) change(ctx context.Context) error {
 			return r.endPhase(before)
 		}
 		seconds = append(seconds, r.figures[figureID{r.phase, changeSeconds}].value)
+	}
+	used, err := usageOf(r.store.processes())
+	if err != nil {
+		return err
+	}
+	if idle, measured := r.figures[figureID{"idle", nodeSeconds}]; measured {
+		atRest := idle.value * time.Since(first.at).Seconds() / fleetIdleTime.Seconds()
+		r.set(changeCost, (used.since(usedBefore).cpu.Seconds()-atRest)/float64(r.fleet.changes))
+		r.set(idleCost, atRest/float64(r.fleet.changes))
 	}
 	slices.Sort(seconds)
 	r.set(changeSeconds, (seconds[(len(seconds)-1)/2]+seconds[len(seconds)/2])/2)
@@ -51,7 +64,7 @@ func (r *fleetRun) rollout(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(ctx, r.fleet.bound)
 	defer cancel()
 	apply := exec.CommandContext(limited, r.fencekv, "apply", "-", fleet.Layers(0)[1], "--format", "yaml",
-		"--bake", "0s", "--min-consumers", fmt.Sprint(r.plan.Instances))
+		"--rollout", "--stages", "each,25%", "--bake", "0s", "--min-consumers", fmt.Sprint(r.plan.Instances))
 	apply.Stdin = strings.NewReader("staged: true\n")
 	apply.Env = append(os.Environ(),
 		"FENCEKV_ADDR="+strings.Join(r.plan.Endpoints, ","), "FENCEKV_CACERT="+r.plan.CA, "FENCEKV_AUTH_TOKEN="+r.plan.AdminSecret)

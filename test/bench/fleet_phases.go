@@ -265,6 +265,16 @@ func (r *fleetRun) awaitRecovery(ctx context.Context, before phaseStart) error {
 		return nil
 	}
 	r.set(changeSeconds, status.DoneAt.Sub(before.at).Seconds())
+	if r.plan.Health { // lists during the wait for the checks would add to the cost of the change
+		status, done, err = r.poll(ctx, r.instances, fleet.Request{}, end, func(s fleet.Status) bool { return s.Checked == all })
+		if err != nil {
+			return err
+		}
+		if !done {
+			r.fail(listedSeconds, status.Checked, status.Problem)
+			return nil
+		}
+	}
 	status, done, err = r.poll(ctx, r.bystander, fleet.Request{List: true}, end, func(s fleet.Status) bool { return s.Listed >= all })
 	if err != nil {
 		return err

@@ -22,6 +22,8 @@ var (
 	writtenSeconds  = quantity{"s until the bystander has written the change", 2}
 	changeSeconds   = quantity{"s until all instances have the change", 2}
 	slowestSeconds  = quantity{"the same for the slowest change", 2}
+	changeCost      = quantity{"s of the nodes' CPU for a change", 2}
+	idleCost        = quantity{"s more that they use at rest in that time", 2}
 	rolloutSeconds  = quantity{"s for a rollout in three stages", 1}
 	newConnections  = quantity{"new connections in that time", 0}
 	listedSeconds   = quantity{"s until the store lists all with it", 1}
@@ -36,8 +38,9 @@ var (
 	memoryMegabytes = quantity{"resident MB of the largest node", 0}
 
 	quantities = []quantity{ // in the order of the report
-		outageDials, leaderWasFirst, newTerms, writtenSeconds, changeSeconds, slowestSeconds, rolloutSeconds, newConnections, listedSeconds,
-		calmSeconds, allConnections, openConnections, losses, lockKept, longestGap, nodeSeconds, diskMegabytes, memoryMegabytes,
+		outageDials, leaderWasFirst, newTerms, writtenSeconds, changeSeconds, slowestSeconds, changeCost, idleCost, rolloutSeconds,
+		newConnections, listedSeconds, calmSeconds, allConnections, openConnections, losses, lockKept, longestGap,
+		nodeSeconds, diskMegabytes, memoryMegabytes,
 	}
 )
 
@@ -94,6 +97,12 @@ func describeFleet(p *fleet.Plan) string {
 		fleet.Config: "instances of `FollowConfig`", fleet.Exec: "processes of `exec --watch`",
 		fleet.Registrations: "registrations", fleet.Locks: "lock holders",
 	}[p.Kind]
+	if p.Health {
+		what += " with health checks"
+	}
+	if p.OneService {
+		what += " in one service"
+	}
 	if p.Rotate {
 		what += " with rotated endpoints"
 	}

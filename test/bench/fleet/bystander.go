@@ -148,7 +148,7 @@ func (b *bystander) countListed(ctx context.Context) (count int) {
 	b.note(err)
 	for _, value := range values {
 		var r record
-		if json.Unmarshal(value, &r) == nil && r.Revision >= least {
+		if json.Unmarshal(value, &r) == nil && r.Revision >= least && (!b.Health || r.State == wire.ConsumerHealthy) {
 			count++
 		}
 	}

@@ -17,11 +17,12 @@ func (f *instances) prepareFencekv(i *instance) (lifeFunc, error) {
 	if err != nil {
 		return nil, err
 	}
-	work := map[string]func(context.Context, *client.Client) error{Config: i.followConfig, Registrations: i.register, Locks: i.holdLock}[f.Kind]
+	follow := func(ctx context.Context, c *client.Client) error { return i.followConfig(ctx, c, f.Health) }
+	work := map[string]func(context.Context, *client.Client) error{Config: follow, Registrations: i.register, Locks: i.holdLock}[f.Kind]
 	return func(ctx context.Context) error { return work(ctx, c) }, nil
 }
 
-func (i *instance) followConfig(ctx context.Context, c *client.Client) error {
+func (i *instance) followConfig(ctx context.Context, c *client.Client, hasHealth bool) error {
 	type settings = map[string]any
 	use := func(s *settings) error {
 		var version int64
@@ -29,9 +30,17 @@ func (i *instance) followConfig(ctx context.Context, c *client.Client) error {
 		i.setVersion(version)
 		return err
 	}
-	live, err := client.FollowConfig(ctx, c, client.ConfigOptions[settings]{
+	options := client.ConfigOptions[settings]{
 		Layers: Layers(i.service), Name: fmt.Sprint("instance-", i.number), Check: use, OnError: i.note,
-	})
+	}
+	if hasHealth {
+		options.Health = func(context.Context) error {
+			version, _ := i.state()
+			i.checked.Store(version)
+			return nil
+		}
+	}
+	live, err := client.FollowConfig(ctx, c, options)
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,7 @@
 // The benchmark starts one process for the instances and one for the bystander. It sends each a [Plan],
 // and then any number of [Request]s, as lines of JSON. The response to each request is a [Status].
 //
-// The package uses only what release 0.6.0 has. To measure the client of a release, copy this directory
+// The package uses only what release 0.9.0 has. To measure the client of a release, copy this directory
 // into that release's source, build ./program there, and pass it to the benchmark with -clients.
 package fleet
 
@@ -46,6 +46,8 @@ type Plan struct {
 	Etcd          bool // otherwise fencekv
 	Kind          string
 	Instances     int
+	OneService    bool          // all instances belong to the first service
+	Health        bool          // each instance of Config has a health check, which passes
 	ManyAddresses bool          // each instance calls from its own loopback address
 	Ramp          time.Duration // over which the instances start
 	Endpoints     []string
@@ -85,6 +87,7 @@ type Status struct {
 	Problem string    // the newest error of a client
 
 	// These are only for the instances.
+	Checked     int   // those of Done whose health check has run with the version
 	Dials       int64 // including those that failed
 	Connections int64 // that were ever opened
 	Open        int   // connections now
@@ -92,7 +95,7 @@ type Status struct {
 	// These are only for the bystander.
 	Holds      bool          // its lock
 	LongestGap time.Duration // between two acknowledged writes
-	Listed     int           // instances whose report or key in the store has the version
+	Listed     int           // instances whose report or key in the store has the version; with Plan.Health, only healthy ones
 }
 
 // Layers returns the prefixes that a service follows.
@@ -140,7 +143,8 @@ type responder func(Request) (Status, error)
 // record is the part of a report that the bystander reads. Registrations and locks write their version
 // in this form.
 type record struct {
-	Revision int64 `json:"revision"`
+	Revision int64  `json:"revision"`
+	State    string `json:"state"`
 }
 
 func recordOf(revision int64) []byte { return fmt.Appendf(nil, `{"revision":%d}`, revision) }

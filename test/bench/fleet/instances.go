@@ -26,6 +26,7 @@ type instance struct {
 	dial            dialFunc
 	wanted          atomic.Int64  // version
 	changed         chan struct{} // holds a value after wanted has changed
+	checked         atomic.Int64  // the version at its last health check
 	pid             atomic.Int64  // of `exec --watch`
 
 	mu      sync.Mutex // guards the fields below
@@ -64,6 +65,9 @@ func startInstances(ctx context.Context, plan *Plan) (responder, error) {
 			source = net.IPv4(127, 1, byte(n/250), byte(n%250+1))
 		}
 		i := &instance{troubles: &f.troubles, number: n, service: n % Services, dial: f.from(source), changed: make(chan struct{}, 1)}
+		if plan.OneService {
+			i.service = 0
+		}
 		i.wanted.Store(1)
 		f.all = append(f.all, i)
 	}
@@ -116,6 +120,9 @@ func (f *instances) respond(r Request) (_ Status, err error) {
 			continue
 		}
 		s.Done++
+		if i.checked.Load() >= r.Version {
+			s.Checked++
+		}
 		if since.After(s.DoneAt) {
 			s.DoneAt = since
 		}
