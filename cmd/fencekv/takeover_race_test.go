@@ -33,3 +33,15 @@ func TestDefaultTakeOverSparesCure(t *testing.T) {
 		s.merge(next, "--unattended").ends(0, "(?s)aborted the stuck rollout.*rolled out: 3 of 3")
 	})
 }
+
+// If this fails, a correction counts as a cure only if it has waited until the instances were sick.
+func TestDefaultTakeOverSparesEarlyCure(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.merge("{password: typo, size: 1}", "--rollout=false").ends(0, "")
+		time.Sleep(2 * time.Second)
+		s.fencekv("rollout accept app/"+s.asCI, "", 0, "")
+		time.Sleep(2 * time.Second)
+		s.killAfter(3*time.Second, "{password: old, size: 1}", "")
+		s.merge("{password: old, size: 2}", "").ends(wire.ExitUsage, "has cured some consumers")
+	})
+}

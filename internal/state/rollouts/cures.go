@@ -131,8 +131,23 @@ func (f *Fleet) writeOf(r *rollout) uint64 {
 func (sc *scope) hasCure(all []judged) bool {
 	change := sc.writeOf(sc.unfinished())
 	mayHaveBeenSick := func(p *process) bool { return mayHaveRefused(p.entry) } // far cheaper than collectCure
-	return change != 0 && slices.ContainsFunc(all, func(j judged) bool {
+	isCured := func(j judged) bool {
 		return sc.concerns(j.prefixes) && slices.ContainsFunc(j.processes, mayHaveBeenSick) && sc.collectCure(j.service, change).isCure(nil)
+	}
+	return change != 0 && (slices.ContainsFunc(all, isCured) || sc.hasEarlyCure(all))
+}
+
+// hasEarlyCure reports whether a change mends values that have never passed a check. It may have come before they
+// made anybody sick. Only advice and take-overs go by that.
+func (sc *scope) hasEarlyCure(all []judged) bool {
+	if !sc.rollout.holdsBack() {
+		return false
+	}
+	checks := sc.compareChecks(all)
+	return slices.ContainsFunc(all, func(j judged) bool {
+		p, c := j.newest(), checks[j.service]
+		failsWithout := p.end == running && !p.version().has(sc.rollout.Revision) && (p.Sick || p.CheckFailure != "")
+		return c.passesWith && !c.passesWithout && failsWithout && !sc.past.isSame(p.layers, p.lastHealthy(), p.version())
 	})
 }
 
