@@ -31,6 +31,8 @@ func (w keyWrite) isDeployment() bool { return w.origin == byApplier || w.origin
 
 func (w keyWrite) isOwn() bool { return w.origin == byApplier }
 
+func (w keyWrite) isForeign() bool { return w.origin == byHand || w.origin == byOther }
+
 func (w keyWrite) isEditBy(editor author) bool {
 	return (w.origin == byHand || w.origin == probablyByApplier) && w.author() == editor
 }

@@ -169,7 +169,7 @@ func (r pastReader) examine(ctx context.Context, c tree.Change, past *keyPast, p
 	for i, w := range past.writes {
 		past.writes[i].origin = r.authors.findOrigin(w, *past, prefix, ownToken)
 	}
-	if at := past.lastWrite(); at == len(past.writes) || past.writes[at].origin == byApplier {
+	if at := past.lastWrite(); at == len(past.writes) || past.writes[at].origin == byApplier && !past.mayHaveRotation() {
 		return nil
 	}
 	current, planned := &c.Have, &c.Want

@@ -88,7 +88,7 @@ func judgeHotfix(k keyPast, prefix prefixPast) (verdict, keyWrite) {
 	last := k.writes[at]
 	switch last.origin {
 	case byApplier, probablyByApplier:
-		return noHotfix, keyWrite{}
+		return k.judgeRotation()
 	case byPipeline:
 		return k.judgePipeline(at, prefix)
 	}
@@ -119,6 +119,24 @@ func judgeHotfix(k keyPast, prefix prefixPast) (verdict, keyWrite) {
 		return noHotfix, keyWrite{}
 	}
 	return setsNewValue, last
+}
+
+// mayHaveRotation reports whether the plan sets a password that somebody else has written before.
+func (k keyPast) mayHaveRotation() bool {
+	return k.isPassword && !k.deletes && slices.ContainsFunc(k.writes, keyWrite.isForeign)
+}
+
+// judgeRotation is judgeHotfix for a last write of the applier. A password that somebody else has replaced may have
+// leaked, however many deployments have followed.
+func (k keyPast) judgeRotation() (verdict, keyWrite) {
+	planned := slices.IndexFunc(k.writes, func(w keyWrite) bool { return w.isPlanned })
+	if planned < 1 || !k.mayHaveRotation() || k.writes[planned].isCurrent {
+		return noHotfix, keyWrite{}
+	}
+	if next := k.writes[planned-1]; next.isForeign() && !beginsWithUndo(k.writes[planned-1:]) {
+		return revertsHotfix, next
+	}
+	return noHotfix, keyWrite{}
 }
 
 // judgePipeline is judgeHotfix for a last write of the usual pipeline. Whoever takes that back may be correcting it,
