@@ -171,6 +171,10 @@ var breaks = []intendedBreak{
 		},
 	},
 	{
+		changelog: "Compared Go's `wire.FollowedTree` or `wire.StageProgress` with `==`",
+		names:     []string{"go ./httpapi/wire.FollowedTree: old is comparable*", "go ./httpapi/wire.StageProgress: old is comparable*"},
+	},
+	{
 		changelog: "Had a duration such as `30` for a `time.Duration` in Go",
 		tests:     []string{"TestConvert", "TestTreeConvert"},
 	},

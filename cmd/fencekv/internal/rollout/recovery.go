@@ -44,7 +44,8 @@ func (r *Flags) awaitRecovery(ctx context.Context, a *cli.App, c *cli.Caller, pl
 		if announced != awaited.Revision {
 			announced, fewest = awaited.Revision, math.MaxInt64
 			if f.HasNotes(a) {
-				cli.Notef(a, "this change of %s was undone, so apply is waiting for %s to recover from it\n", key, names)
+				cli.Notef(a, "this change of %s was undone, so apply is waiting for %s to recover from it\n"+
+					"It gives up after %s without progress. If a machine is broken, stop its consumer\n", key, names, timeout)
 			}
 		}
 		if awaited.Consumers < fewest {
