@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"strings"
 	"sync"
 
 	"github.com/fencekv/fencekv/client"
@@ -96,7 +97,9 @@ func (r pastReader) findDoubtful(newest *client.Changes) (doubtful []tree.Change
 	listsAllKeys := newest.Next == 0
 	for _, change := range newest.Changes {
 		for _, k := range change.Keys {
-			if _, seen := cleared[k.Key]; !seen {
+			isCleared, seen := cleared[k.Key]
+			setsPassword := !deleted[k.Key] && r.passwords.has(strings.TrimPrefix(k.Key, r.plan.Have.Prefix))
+			if !seen || isCleared && setsPassword { // any rotation by hand counts, see judgeRotation
 				hasNoPast := k.Version == 1 && !deleted[k.Key] // that the plan could return to
 				isOrdinary := hasNoPast || authorOf(change.Author, change.Person) == r.authors.applier
 				cleared[k.Key] = r.authors.isDeployed(change) && isOrdinary
