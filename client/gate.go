@@ -64,7 +64,7 @@ func (g *Gate) Read(ctx context.Context, read func(context.Context) (*Tree, erro
 // askFirst waits out the seconds after a restore, in which the store can't tell a starting program from a running one.
 func (g *Gate) askFirst(ctx context.Context, t *Tree) (*Tree, error) {
 	for {
-		usable, err := g.ask(ctx, t, nil)
+		usable, err := g.ask(ctx, t, nil, false)
 		p, _ := errors.AsType[*Problem](err)
 		if p == nil || p.Code != wire.CodeCompacted || p.RemainingMs == 0 {
 			return usable, err
@@ -81,9 +81,13 @@ func (g *Gate) askFirst(ctx context.Context, t *Tree) (*Tree, error) {
 const admissionWait = 25 * time.Second
 
 // ask returns what the program may use of t. With its last result in known, it first waits a while for news.
-func (g *Gate) ask(ctx context.Context, t, known *Tree) (*Tree, error) {
+// runs says that the program has keys already, which it can keep after a restore.
+func (g *Gate) ask(ctx context.Context, t, known *Tree, runs bool) (*Tree, error) {
 	op := Call{Method: http.MethodGet, Path: wire.RouteAdmission, Query: maps.Clone(g.query), store: t.StoreID}
 	op.Query.Set("revision", wire.FormatNumber(t.Revision))
+	if runs {
+		op.Query.Set("canary", "false")
+	}
 	if known != nil {
 		var texts []string
 		for _, revision := range known.Held {
@@ -162,6 +166,7 @@ type passage struct {
 	newest *Tree // as it was read; nil before the first of each store
 	shown  *Tree // what the caller got last; nil before the first of each store
 	owed   bool  // the caller must get the next result, even if it holds the same changes back
+	runs   bool  // the caller has got a Tree, from any store
 
 	polled  chan treeOrError // nil unless a long poll is open
 	endPoll context.CancelFunc
@@ -207,7 +212,7 @@ func (p *passage) receive(ctx context.Context, next treeOrError) bool {
 func (p *passage) ask(ctx context.Context) bool {
 	p.stopWaiting()
 	began := time.Now()
-	t, err := p.gate.ask(ctx, p.newest, nil)
+	t, err := p.gate.ask(ctx, p.newest, nil, p.runs)
 	switch {
 	case err == nil:
 		return p.show(ctx, t)
@@ -234,6 +239,7 @@ func (p *passage) finishPoll(ctx context.Context, result treeOrError) bool {
 
 // show yields t if it is news, and waits for the end of the stages that concern it.
 func (p *passage) show(ctx context.Context, t *Tree) bool {
+	p.runs = true
 	if p.shown != nil && t.Revision < p.shown.Revision { // callers would take it for another store
 		t = &Tree{Revision: p.shown.Revision, StoreID: t.StoreID, Keys: t.Keys, Held: t.Held, Canary: t.Canary}
 	}
@@ -250,7 +256,7 @@ func (p *passage) show(ctx context.Context, t *Tree) bool {
 	ctx, p.endPoll = context.WithCancel(ctx)
 	p.polled = polled
 	p.background.Go(func() {
-		t, err := p.gate.ask(ctx, newest, t)
+		t, err := p.gate.ask(ctx, newest, t, true)
 		polled <- treeOrError{t, err}
 	})
 	return true

@@ -143,6 +143,9 @@ func playStages(t *testing.T, steps []stageStep) {
 		if got != want {
 			t.Fatalf("step %d asks for %s, want %s", i, got, want)
 		}
+		if runs := r.newest.State != ""; q.Has("canary") != runs {
+			t.Errorf("step %d asks %s, but the program runs: %t", i, q.Encode(), runs)
+		}
 		if wait, _ := time.ParseDuration(q.Get("wait")); wait > 25*time.Second {
 			t.Errorf("step %d is silent for %s, so a proxy may end it", i, wait)
 		}

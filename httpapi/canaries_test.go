@@ -125,3 +125,29 @@ func TestAdmissionWaitsForCanary(t *testing.T) {
 		equal(t, "keys with the bad value are outdated", true, ask(bad.Revision, asOther).Outdated)
 	})
 }
+
+// If this fails, consumers that reach a restored store late get its values unchecked, or never without a report.
+func TestLateConsumersWaitForCanary(t *testing.T) {
+	withLayers(t, func(t *testing.T, s layerSite) {
+		s.node.wallOffset = time.Since(time.UnixMilli(fakeStartMs + s.node.clockMs))
+		s.startChecked("canary")
+		image := s.do("GET", "/v1/backup", "").is(200, "").body
+		s.commit("web/rps=3")
+		old := s.config(asOther)
+		s.do("POST", "/v1/restore", image).is(200, wire.Applied)
+		time.Sleep(time.Minute)
+
+		admission := fmt.Sprint("/v1/admission?prefix=app/base/%0Aapp/web/&revision=", s.config("").Revision)
+		equal(t, "the status of an admission", 410, s.do("GET", admission+asCanary+"&canary=false", "").status)
+		began := time.Now()
+		restored := s.next(asOther, old, func() {})
+		equal(t, "the wait for a report", 20*time.Second, time.Since(began))
+
+		s.reportChecked("canary", wire.ConsumerRefused, restored, old)
+		for range 2 {
+			polls := admission + "&wait=1s&canary=true&consumer=" + webReports + "late"
+			equal(t, "the status beside a failing canary", 410, s.do("GET", polls, "").status)
+			time.Sleep(time.Minute)
+		}
+	})
+}

@@ -1479,7 +1479,9 @@ paths:
           schema: {type: string}
         - name: canary
           in: query
-          description: The `canary` of the last response.
+          description: >-
+            The `canary` of the last response. Send it also if it was false. That shows that the
+            program has keys already, which it can keep after a restore.
           schema: {type: boolean}
         - name: wait
           in: query

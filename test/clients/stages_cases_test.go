@@ -90,6 +90,7 @@ type admissionMock struct {
 	node      *harness.Node
 	trees     chan *stageTree // for the watch
 	questions chan admissionQuestion
+	runs      bool // the program has got keys
 }
 
 type admissionQuestion struct {
@@ -173,6 +174,10 @@ func (m *admissionMock) play(t *testing.T, program *consumer, step stageStep) {
 	if diff := cmp.Diff(want, []any{q.query.Get("prefix"), q.query.Get("revision"), q.query.Get("held"), q.query.Has("wait")}); diff != "" {
 		t.Fatalf("prefix, revision, held and wait (-want +got):\n%s", diff)
 	}
+	if q.query.Has("canary") != m.runs {
+		t.Fatalf("it asks %s, but the program runs: %t", q.query.Encode(), m.runs)
+	}
+	m.runs = m.runs || step.Shows != nil
 	q.step <- step
 	report := func() (r *stageReport) {
 		if stored := m.node.Send(t, "GET", wire.RouteKV+"/"+q.query.Get("consumer"), nil, nil); stored.Status == http.StatusOK {

@@ -95,6 +95,7 @@ class Admission {
     }
     this.#failures = 0;
     if (answer.outdated) return undefined;
+    this.#query = { ...this.#query, canary: "false" }; // shows that the program runs, for a restore
     if (answer.held.length > 0) this.#askLater(tree, answer.held, 0, signal);
     const byKey = new Map([...tree.keys, ...answer.keys].map((each) => [each.key, each]));
     const keys = [...byKey.values()].filter(({ deleted }) => !deleted)

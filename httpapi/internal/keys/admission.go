@@ -45,10 +45,14 @@ func (s *Watches) GetAdmission(w http.ResponseWriter, c *call.Call) error {
 	if err != nil {
 		return err
 	}
+	life := canaries.MayRun
+	if q.wait > 0 || c.Query.Has("canary") { // it has had a response
+		life = canaries.Runs
+	}
 	var a admission
 	isKnown := func(state *fsm.State) bool {
 		if a, err = q.admit(state); err == nil && !a.Outdated {
-			err = a.obey(state, &q, s.canaryVerdict(c, state, q.prefixes, q.consumer, canaries.MayRun))
+			err = a.obey(state, &q, s.canaryVerdict(c, state, q.prefixes, q.consumer, life))
 		}
 		return err == nil && !a.Outdated && slices.Equal(a.Held, q.held) && (a.canary || !q.canary)
 	}

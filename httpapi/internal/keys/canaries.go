@@ -25,6 +25,8 @@ const (
 
 // canaryCache lets the consumers of a service share one decision. Its zero value is empty.
 type canaryCache struct {
+	arrivals canaries.Arrivals
+
 	mu       sync.Mutex // guards services
 	services map[canaries.Service]*cachedService
 }
@@ -62,7 +64,8 @@ func (s *Watches) canaryVerdict(c *call.Call, state *fsm.State, layers []string,
 	}
 	cached := s.canaries.entry(s, service)
 	decision, news := cached.decide(c.Context(), state, consumer)
-	v := canaryVerdict{Verdict: decision.For(state, consumer, life), takesPart: true}
+	caller := canaries.Caller{Key: consumer, Life: life, Now: s.Access.Clock.Now(), Arrivals: &s.canaries.arrivals}
+	v := canaryVerdict{Verdict: decision.For(state, caller), takesPart: true}
 	if v.MayChange() {
 		v.service, v.news = cached, news
 	}

@@ -100,6 +100,10 @@ func (s *Watches) waitForChange(ctx context.Context, c *call.Call, q poll, after
 	if verdict.service != nil {
 		defer verdict.service.await()()
 	}
+	var verdictEnds <-chan time.Time
+	if !verdict.Until.IsZero() {
+		verdictEnds = time.After(verdict.Until.Sub(s.Access.Clock.Now()))
+	}
 	watchers, err := s.watchAll(ctx, q.prefixes(), after)
 	defer closeAll(watchers)
 	if err != nil {
@@ -117,6 +121,8 @@ func (s *Watches) waitForChange(ctx context.Context, c *call.Call, q poll, after
 		select {
 		case <-expired:
 		case <-verdict.news:
+			return true
+		case <-verdictEnds:
 			return true
 		case <-ageCheck.C:
 			if s.checkAge() != nil {

@@ -61,7 +61,7 @@ func TestReportsOfAChangeAreNoNews(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	first, canary := f.decide(), f.reports[len(f.reports)-1]
-	if !first.For(f.s, canary, canaries.Runs).IsChosen || f.decide().IsNewsSince(first) {
+	if !first.For(f.s, canaries.Caller{Key: canary}).IsChosen || f.decide().IsNewsSince(first) {
 		t.Fatal("the youngest must be the canary, and stay that")
 	}
 	f.reportHealthy(canary)
@@ -88,7 +88,7 @@ func BenchmarkDecide(b *testing.B) {
 		for b.Loop() {
 			canaries.ServiceOf(f.s, fsm.Who{}, []string{layer}, f.reports[0])
 			d.IsCurrent(f.s)
-			d.For(f.s, f.reports[0], canaries.Runs)
+			d.For(f.s, canaries.Caller{Key: f.reports[0]})
 		}
 	}
 	b.Run("waiting", ask)

@@ -28,10 +28,11 @@ type Decision struct {
 	// Size is the number of reports that it has taken.
 	Size int
 
-	revision      uint64 // of its state
-	tree          *tree  // nil if nobody takes part
-	cohorts       map[string]*cohort
-	awaitsReports bool // a restore has just ended them
+	revision        uint64 // of its state
+	tree            *tree  // nil if nobody takes part
+	cohorts         map[string]*cohort
+	awaitsReports   bool   // a restore has just ended them
+	untestedRestore uint64 // see findUntestedRestore
 }
 
 // cohort has the members from which stages hold the same changes back. Usually that is the whole service.
@@ -48,6 +49,7 @@ type cohort struct {
 	canary *canary  // nil if nobody has to wait for one
 
 	hasNobodyToTry bool // so all go ahead
+	hasFailure     bool // with a write that nobody has passed, although the canary shows none
 }
 
 // report names one value of a report.
@@ -70,28 +72,38 @@ func Decide(s *fsm.State, service Service, now time.Time) *Decision {
 	if _, restore := s.Floor(); restore != nil && time.UnixMilli(restore.WallMs).Sub(now) < reportsReturnWithin {
 		d.awaitsReports = d.isBefore(now, restore.WallMs+reportsReturnWithin.Milliseconds())
 	}
-	if len(running) == 0 || refusesReports(s, running[0]) { // an old report would take a consumer back to old values
+	if len(running) > 0 && refusesReports(s, running[0]) { // an old report would take a consumer back to old values
+		return d
+	}
+	if d.untestedRestore = service.findUntestedRestore(s, running, now); len(running) == 0 {
 		return d
 	}
 	layers := service.Layers()
 	around := rollouts.FindAround(s, layers)
 	d.tree = readTree(s, layers, around, sharedUpTo(s, running, around))
 
-	var lately []rollouts.Report
-	for _, e := range ended {
-		if len(d.tree.writes) == 0 || e.Now.Revision < d.tree.newest() {
-			continue
+	endedSince := func(revision uint64) map[string][]rollouts.Report {
+		var lately []rollouts.Report
+		for _, e := range ended {
+			if len(d.tree.writes) == 0 || e.Now.Revision < revision {
+				continue
+			}
+			if r, ok := service.readReport(s, e, layers); ok {
+				lately = append(lately, r)
+			}
 		}
-		if r, ok := service.readReport(s, e, layers); ok {
-			lately = append(lately, r)
-		}
+		return d.tree.groupByStages(s, lately)
 	}
-	endedByStages := d.tree.groupByStages(s, lately)
+	endedByStages := endedSince(d.tree.newest())
 	for id, reports := range d.tree.groupByStages(s, running) {
 		c, members := newCohort(s, d.tree, reports)
 		d.cohorts[id] = c
-		if c.voucher.key == "" {
-			d.chooseCanary(c, members, c.membersOf(s, endedByStages[id]), now)
+		if c.voucher.key != "" {
+			continue
+		}
+		d.chooseCanary(c, members, c.membersOf(s, endedByStages[id]), now)
+		if c.canary != nil && !c.canary.Failing && slices.ContainsFunc(members, (*member).outlivesHistory) {
+			c.hasFailure = c.findFailure(s, members, c.membersOf(s, endedSince(d.tree.after)[id]))
 		}
 	}
 	return d
@@ -192,7 +204,7 @@ func (d *Decision) chooseCanary(c *cohort, running, ended []*member, now time.Ti
 			ahead = append(ahead, m)
 		}
 	}
-	if len(waiting) == 0 {
+	if len(waiting) == 0 && (len(ahead) == 0 || !c.isUnproven) { // otherwise those without a report may have to wait
 		return
 	}
 	if len(ahead) > 0 {
@@ -240,6 +252,26 @@ func (c *cohort) isLostCanary(m *member, running []*member) bool {
 	return !slices.ContainsFunc(running, func(other *member) bool {
 		return other.isHealthy() && other.Entry.CreateRevision > m.Value.Revision
 	})
+}
+
+// findFailure reports whether a process has failed or ended with a write that nobody has passed since. That outlasts
+// its place, and its next try.
+func (c *cohort) findFailure(s *fsm.State, running, ended []*member) bool {
+	isUnpassed := func(m *member, g *gap) bool {
+		return m.checks() && !m.isBroken(c.proof) && (c.proof == nil || !c.proof.covers(g))
+	}
+	for _, m := range running {
+		for _, r := range m.Past() {
+			if r.State == wire.ConsumerHealthy {
+				break
+			}
+			hasFailed := r.State == wire.ConsumerRefused || r.CheckFailure != ""
+			if hasFailed && isUnpassed(m, c.gapOf(s, version{r.Revision, r.Held})) {
+				return true
+			}
+		}
+	}
+	return slices.ContainsFunc(ended, func(m *member) bool { return m.State != wire.ConsumerHealthy && isUnpassed(m, m.present) })
 }
 
 // compareCandidates puts the canary first.
@@ -319,7 +351,7 @@ func (d *Decision) cohortOf(s *fsm.State, report *fsm.Entry) *cohort {
 // IsNewsSince reports whether a consumer may get another verdict than from an earlier decision with the same Stamp,
 // although its own report is the same. Once a canary has begun, it is no news that it is not chosen any more.
 func (d *Decision) IsNewsSince(earlier *Decision) bool {
-	if d.awaitsReports != earlier.awaitsReports || len(d.cohorts) != len(earlier.cohorts) {
+	if d.awaitsReports != earlier.awaitsReports || d.untestedRestore != earlier.untestedRestore || len(d.cohorts) != len(earlier.cohorts) {
 		return true
 	}
 	for id, c := range d.cohorts {
@@ -334,7 +366,7 @@ func (d *Decision) IsNewsSince(earlier *Decision) bool {
 	return false
 }
 
-func (c *cohort) canaryFails() bool { return c.canary != nil && c.canary.Failing }
+func (c *cohort) canaryFails() bool { return c.hasFailure || c.canary != nil && c.canary.Failing }
 
 // outline has what the verdicts of a cohort depend on.
 type outline struct {

@@ -88,7 +88,7 @@ func (t *target) compare(s *fsm.State, v version) *gap {
 	isBeforeRestore := v.revision < t.restore
 	if isBeforeRestore {
 		g.differs, g.isGone = true, true
-		g.byRestore = !slices.ContainsFunc(t.layers, func(layer string) bool { return isAccepted(s, layer, t.restore) })
+		g.byRestore = !isRestoreAccepted(s, t.layers, t.restore)
 	}
 	if g.byRestore {
 		g.untried, g.layer = t.restore, t.layers[len(t.layers)-1]

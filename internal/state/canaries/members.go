@@ -68,6 +68,9 @@ func (m *member) isBroken(proof *gap) bool {
 	return m.began != nil && proof != nil && proof.covers(m.began)
 }
 
+// outlivesHistory reports whether later writes have pushed its values out of the store.
+func (m *member) outlivesHistory() bool { return m.present.isGone && !m.present.byRestore }
+
 // hasOnlyFailed reports whether it has failed with its present keys, and has never been healthy with them. A check
 // that fails with keys that work elsewhere doesn't count yet, because the program may be warming up.
 func (m *member) hasOnlyFailed(proof *gap) bool {

@@ -1,7 +1,8 @@
 // Package canaries decides which consumers may use a write that no rollout watches. Those with a health check keep
 // their values until one of their service, the canary, is healthy with the newest keys.
 //
-// The decision is a function of the store and the time. Nothing is written, so all nodes agree. DESIGN.md has the rules.
+// The decision is a function of the store and the time. Nothing is written, so all nodes agree on those who report.
+// DESIGN.md has the rules.
 package canaries
 
 import (

@@ -154,6 +154,10 @@ func isAccepted(s *fsm.State, layer string, write uint64) bool {
 	return false
 }
 
+func isRestoreAccepted(s *fsm.State, layers []string, restore uint64) bool {
+	return slices.ContainsFunc(layers, func(layer string) bool { return isAccepted(s, layer, restore) })
+}
+
 // layerOf returns the longest layer that has a key.
 func (t *tree) layerOf(key string) (found string) {
 	for _, layer := range t.layers {

@@ -3,6 +3,7 @@ package canaries
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/state/history"
@@ -34,6 +35,8 @@ type Verdict struct {
 	IsChosen   bool // it may begin as the canary, and others wait for that
 	IsUnproven bool // it gets values with which nobody has passed yet, so it must not cache them
 
+	Until time.Time // when it stops waiting for its report; zero if it doesn't
+
 	target *target // if it must get no keys in between
 }
 
@@ -48,11 +51,11 @@ type Hold struct {
 	canary  *canary // may be nil
 }
 
-// For returns the verdict for a caller whose service the decision is about. key is that of its report.
-func (d *Decision) For(s *fsm.State, key string, life Life) Verdict {
-	r, hasReport := readRunning(s, key)
+// For returns the verdict for a caller whose service the decision is about.
+func (d *Decision) For(s *fsm.State, caller Caller) Verdict {
+	r, hasReport := readRunning(s, caller.Key)
 	if !hasReport {
-		return d.forUnknown(s, life)
+		return d.forUnknown(s, caller)
 	}
 	c := d.cohortOf(s, r.Entry)
 	if c == nil || c.isForeign(s, r.Revision) {
@@ -68,10 +71,10 @@ func (d *Decision) For(s *fsm.State, key string, life Life) Verdict {
 	switch {
 	case m.present.untried == 0:
 		return v
-	case slices.Contains(c.chosen, key):
+	case slices.Contains(c.chosen, caller.Key):
 		v.IsChosen = true
 	case c.hasNobodyToTry, m.hasNothingToLose(t.tree, c.proof):
-	case m.present.isGone && !m.present.byRestore && !c.canaryFails(): // or a busy key would never arrive
+	case m.outlivesHistory() && !c.canaryFails(): // or a busy key would never arrive
 	default:
 		hold := t.hold(present.without(m.present.undone).without(c.staged), m.present.isGone, c.canary)
 		return Verdict{Waits: true, Hold: hold, Undoes: len(m.present.undone) > 0 && !m.present.isGone}
@@ -81,11 +84,16 @@ func (d *Decision) For(s *fsm.State, key string, life Life) Verdict {
 }
 
 // forUnknown is For without a report.
-func (d *Decision) forUnknown(s *fsm.State, life Life) Verdict {
-	if d.awaitsReports && life != Starts {
-		return Verdict{Waits: true, Hold: &Hold{isGone: true, isBrief: true}}
-	}
+func (d *Decision) forUnknown(s *fsm.State, caller Caller) Verdict {
 	c := d.cohortOf(s, nil)
+	brief := Verdict{Waits: true, Hold: &Hold{isGone: true, isBrief: true}}
+	if until := d.lateUntil(c, caller); caller.Now.Before(until) {
+		brief.Until = until
+		return brief
+	}
+	if d.awaitsReports && caller.Life != Starts {
+		return brief
+	}
 	if c == nil {
 		return Verdict{}
 	}
@@ -95,7 +103,7 @@ func (d *Decision) forUnknown(s *fsm.State, life Life) Verdict {
 		v.target = c.target
 	case c.proof != nil && !c.proof.isGone:
 		return Verdict{Waits: true, Hold: c.hold(c.proven.without(c.proof.undone).without(c.held), false, c.canary)}
-	case life == Runs && c.canaryFails():
+	case caller.Life == Runs && c.canaryFails():
 		return Verdict{Waits: true, Hold: &Hold{isGone: true, canary: c.canary}}
 	}
 	return v
@@ -177,7 +185,7 @@ type GoneError struct {
 
 func (e *GoneError) Error() string {
 	if e.IsBrief {
-		return "the store was just restored, and waits up to ten seconds for the reports of its consumers. Ask again"
+		return "the store was restored, and waits up to 20 seconds for the reports of its consumers. Ask again"
 	}
 	who := "a canary"
 	if e.canary != nil {

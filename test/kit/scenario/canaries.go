@@ -18,7 +18,7 @@ func (w *world) verdictOf(p *process, life canaries.Life) canaries.Verdict {
 	if !takesPart {
 		return canaries.Verdict{}
 	}
-	return canaries.Decide(w.s, service, time.Now()).For(w.s, p.key, life)
+	return canaries.Decide(w.s, service, time.Now()).For(w.s, canaries.Caller{Key: p.key, Life: life, Now: time.Now(), Arrivals: &w.arrivals})
 }
 
 // printVerdicts joins neighbours with the same verdict in one line.
@@ -26,6 +26,9 @@ func (w *world) printVerdicts(s *step) {
 	life := canaries.Starts
 	if _, runs := s.take("runs"); runs {
 		life = canaries.Runs
+	}
+	if _, mayRun := s.take("may-run"); mayRun {
+		life = canaries.MayRun
 	}
 	with, _ := s.take("with")
 	var names []string

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/state/canaries"
 )
 
 // The leases of reports and pipelines, as in the clients.
@@ -31,6 +32,7 @@ type world struct {
 	reason string   // its --reason
 
 	s, backup *fsm.State
+	arrivals  canaries.Arrivals
 	began     time.Time
 	pace      time.Duration     // passes before each step
 	leases    []*lease          // that somebody renews

@@ -203,6 +203,8 @@ class _Admission:
             self._ask_later(tree, [], next(self._pauses))
             return None
         self._pauses, self._failing = backoff(0.1, 5), False
+        if view:
+            self._query["canary"] = "false"  # shows that the program runs, for a restore
         if view and view.held:
             self._ask_later(tree, view.held, 0)
         return view

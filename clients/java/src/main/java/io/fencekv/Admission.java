@@ -15,6 +15,7 @@ final class Admission {
   private final String consumer;
   private final Trouble trouble;
   private final Backoff pauses = new Backoff(100, 5000);
+  private volatile boolean runs; // the program has keys, which it can keep after a restore
   private Tree asked;
   private FutureTask<Optional<View>> next; // about asked, or null
 
@@ -37,6 +38,7 @@ final class Admission {
     asked = tree;
     try {
       Optional<View> view = known ? resultOf(done) : ask(tree, List.of());
+      runs = runs || view.isPresent();
       trouble.clear();
       pauses.reset();
       view.map(View::held).filter(held -> !held.isEmpty()).ifPresent(held -> askLater(held, 0));
@@ -77,7 +79,7 @@ final class Admission {
     Position position = tree.position();
     Call call = new Call("GET", "admission", prefix).query("prefix", prefix)
         .query("consumer", consumer).query("revision", position.revision())
-        .header("Fence-Store", position.storeId());
+        .query("canary", runs ? "false" : "").header("Fence-Store", position.storeId());
     Caller asker = caller;
     if (!held.isEmpty()) {
       call.query("held", held.stream().map(String::valueOf).collect(Collectors.joining(",")))
