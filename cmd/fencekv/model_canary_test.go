@@ -86,6 +86,22 @@ func TestStartRightAfterRestore(t *testing.T) {
 	})
 }
 
+// If this fails, the advice to overrule a canary ends a rollout instead, and leaves the write where it is.
+func TestAcceptOfCanaryBesideRollout(t *testing.T) {
+	inWorld(t, 0, 1, func(w *world) {
+		web := w.deployPlain(fleetService{name: "web", kind: "FollowConfig", checked: true}, 4)
+		staged := w.begin(&fleetChange{layer: web.own(), name: "color", method: "1"})
+		w.pass(checkInterval)
+		staged.kill()
+		w.pass(2 * expiry)
+		bad := w.change(&fleetChange{layer: web.own(), name: "size", method: "put", sickens: true, failsAfter: atStart})
+		w.pass(checkInterval)
+		accept := func(c *fleetChange) string { return fmt.Sprint("rollout accept cfg/web/ --revision ", c.revision) }
+		w.expectOutput("rollout accept cfg/web/", wire.ExitUsage, "Nothing was changed", accept(staged), accept(bad))
+		w.expectOutput(accept(bad), 0, fmt.Sprint("revision ", bad.revision))
+	})
+}
+
 // expectOutput runs a command as the administrator.
 func (w *world) expectOutput(line string, code int, parts ...string) {
 	out, got := w.command("admin", line)

@@ -141,7 +141,8 @@ needs the same rights as abort.
 For a stuck rollout, accept takes the lock of the prefix, so a pipeline that was
 only paused can no longer undo the change.
 
-If a consumer has failed during a rollout in stages, accept needs --revision.
+If a consumer has failed during a rollout in stages, or a write waits for a
+failing canary beside the rollout, accept needs --revision.
 
 Without such a rollout, or with the --revision that status names, accept
 releases the consumers that wait for the canary of a write or a restore. That
@@ -212,6 +213,11 @@ func rolloutToAccept(ctx context.Context, c *cli.Caller, prefix string, revision
 		return s, fmt.Errorf("%s failed with this change, and accept would give it to all. Nothing was changed\n"+
 			"To see why: %s\nIf you are sure that the change is not the cause, add --revision %d",
 			countFailed(&s), trees.StatusCommand(c, prefix), s.Rollout.Revision)
+	}
+	if r := s.Rollout; revision == 0 && r != nil && rollouts.IsUnfinished(r.Phase) && len(s.Canaries) > 0 && s.Canaries[0].Failing {
+		return s, fmt.Errorf("%s has an unfinished rollout, and also a write whose canary fails. Nothing was changed\n"+
+			"To keep the change of the rollout: %s\nThe canary of the write: %s",
+			prefix, trees.EndCommand(c, "accept", prefix, r.Revision), term.Printable(describeCanary(s.Canaries[0])))
 	}
 	return s, checkEnding(ctx, c, &s, "accept", revision)
 }
