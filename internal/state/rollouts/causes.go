@@ -239,7 +239,7 @@ func (f *Fleet) planUndo(c *cause) (undos []wire.Undo, noUndo string) {
 }
 
 // skipsStages reports whether the undo of some revisions brings back a value that was still held back when they
-// replaced it. An undo is a new write, which reaches everybody.
+// replaced it. An undo is a new write, which no stages hold back.
 func (f *Fleet) skipsStages(s suspect, undone []uint64) bool {
 	first, restored := s.firstWrite(), s.firstWrite()
 	for restored != nil && slices.Contains(undone, restored.Revision) {

@@ -32,7 +32,7 @@ func (w rollbackWarning) around(write func() error) error {
 func (w rollbackWarning) print() {
 	if len(w.values) > 0 {
 		w.values.Note(w.app, "rollback")
-		cli.Notef(w.app, "A rollback reaches all consumers at once, and nothing undoes it if they fail.\n")
+		cli.Notef(w.app, "A rollback has no stages, and nothing undoes it. Only a health check stops it at a canary.\n")
 	}
 }
 

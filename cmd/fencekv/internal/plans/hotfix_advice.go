@@ -74,7 +74,7 @@ func (p *Plan) refuseHotfixes(a *cli.App, refused []*hotfix) error {
 	var commands, flags []string
 	for _, h := range refused[:min(len(refused), namedHotfixes)] {
 		lines = append(lines, fmt.Sprintf("  %s: %s%s", term.Printable(h.key), h.byline(), h.remark()))
-		if h.isRollback { // a command would give the bad value to all instances, without canaries
+		if h.isRollback { // a command would bring the bad value back, without stages
 			continue
 		}
 		flags = append(flags, "--"+ReplaceHotfixFlag+" "+term.Printable(shell.Word(h.key)))

@@ -15,7 +15,7 @@ import (
 //  2. Consumers are admitted in the order in which their reports were created. So one number names them all,
 //     and a new consumer is never among them, even if it replaces a canary. With the size "each", every
 //     service has its own number. Only successors are named one by one.
-//  3. A key is held back while it has the revision of the change. A later write reaches everybody.
+//  3. A key is held back while it has the revision of the change. Stages don't hold a later write back.
 //  4. Only a write of the record admits anybody. The death of the pipeline changes nothing.
 
 // Stages is the part of a Record that says who may use the change.
