@@ -71,6 +71,11 @@ func (m *member) isBroken(proof *gap) bool {
 // outlivesHistory reports whether later writes have pushed its values out of the store.
 func (m *member) outlivesHistory() bool { return m.present.isGone && !m.present.byRestore }
 
+// hasProvenKeys reports whether it or another member has been healthy with all the writes that it has.
+func (m *member) hasProvenKeys(proof *gap) bool {
+	return m.passed != nil && m.passed.covers(m.present) || proof != nil && proof.covers(m.present)
+}
+
 // hasOnlyFailed reports whether it has failed with its present keys, and has never been healthy with them. A check
 // that fails with keys that work elsewhere doesn't count yet, because the program may be warming up.
 func (m *member) hasOnlyFailed(proof *gap) bool {

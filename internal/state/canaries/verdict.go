@@ -77,7 +77,7 @@ func (d *Decision) For(s *fsm.State, caller Caller) Verdict {
 	case m.outlivesHistory() && !c.canaryFails(): // or a busy key would never arrive
 	default:
 		hold := t.hold(present.without(m.present.undone).without(c.staged), m.present.isGone, c.canary)
-		return Verdict{Waits: true, Hold: hold, Undoes: len(m.present.undone) > 0 && !m.present.isGone}
+		return Verdict{Waits: true, Hold: hold, Undoes: len(m.present.undone) > 0 && !m.present.isGone, IsUnproven: !m.hasProvenKeys(c.proof)}
 	}
 	v.target = nil
 	return v
