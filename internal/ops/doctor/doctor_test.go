@@ -224,6 +224,9 @@ func TestFailedCanaryIsNamed(t *testing.T) {
 		if diff := cmp.Diff(want, c.Findings); diff != "" {
 			t.Errorf("a canary that is %s (-want +got):\n%s", state, diff)
 		}
+		if fails := c.Result == Fail; fails != (state == "refused") {
+			t.Errorf("a canary that is %s gives %v", state, c.Result)
+		}
 	}
 }
 

@@ -34,9 +34,12 @@ func checkChanges(c *Check, f *facts) string {
 	warnOfCauses("found", "A consumer has refused a change of %q.", "A consumer fails its health check after a change of %q.")
 	warnOfCauses("unclear", "A consumer of %q doesn't work with its keys, and the cause is not known.", "A consumer of %q fails its health check.")
 	for _, state := range []string{wire.ConsumerRefused, wire.ConsumerLost} {
-		waiting := s.byPrefix("canary_waiting", state)
+		waiting, result := s.byPrefix("canary_waiting", state), Fail
+		if state == wire.ConsumerLost { // a deployment may have ended it
+			result = Warn
+		}
 		for _, prefix := range slices.Sorted(maps.Keys(waiting)) {
-			c.add(Warn, "Run `fencekv rollout status PREFIX/`. It names the canary, and says what is safe to undo. If the values are good, `fencekv rollout accept PREFIX/` gives them to all.",
+			c.add(result, "Run `fencekv rollout status PREFIX/`. It names the canary, and prints the rollback. If the values are good, `fencekv rollout accept PREFIX/` gives them to all.",
 				"The canary of %q has failed. Consumers that wait with their previous values: %d.", prefix, waiting[prefix])
 			f.needs(showRollout, folderOf(prefix))
 		}

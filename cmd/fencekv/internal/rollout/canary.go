@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -48,6 +49,16 @@ func describeFailingCanary(all []wire.Canary) string {
 		return ""
 	}
 	return "; the canary " + term.Printable(describeCanary(all[0]))
+}
+
+func isLost(c wire.Canary) bool { return c.State == wire.ConsumerLost }
+
+func explainLostCanary(c *cli.Caller, lost wire.Canary) error {
+	text := "a canary has ended before it was healthy\nAnother instance tries the values within five minutes, or at the next write"
+	if lost.Prefix != "" && !lost.Restored {
+		text += "\nIf the newest write is bad, take it back: " + c.Advise("fencekv rollback %s --only %d", lost.Prefix, lost.Revision)
+	}
+	return errors.New(text)
 }
 
 // adviseAccepting returns a further line for each write that waits for a canary.

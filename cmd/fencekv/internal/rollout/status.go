@@ -115,6 +115,8 @@ func printStatus(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.Rollout
 	case state == wire.RolloutStuck:
 		err = fmt.Errorf("the change is stuck: %s made no progress for ten minutes\nRead the logs of those that are marked as lagging",
 			term.CountOf(int(s.Counts.Lagging), "consumer"))
+	case slices.ContainsFunc(s.Canaries, isLost):
+		err = explainLostCanary(c, s.Canaries[slices.IndexFunc(s.Canaries, isLost)])
 	default:
 		if advice := adviseAccepting(c, s.Canaries); advice != "" {
 			cli.Notef(a, "The others follow when the canary passes its health check%s\n", advice)
