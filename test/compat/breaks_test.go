@@ -120,10 +120,10 @@ var breaks = []intendedBreak{
 	},
 	{
 		changelog: "Where `apply` only writes, a note says why",
-		edits: []edit{{
-			"docs/configure/files.md", "3 changes applied",
-			"note: there is no rollout, because no instance reports that it follows app/web/\n3 changes applied",
-		}},
+		edits: []edit{
+			{"docs/configure/files.md", "3 changes applied", "…\n3 changes applied"},
+			{"docs/migrate/consul.md", "1 change applied", "…\n1 change applied"},
+		},
 	},
 	{
 		changelog: "Ran `apply --rollout` without `--stages`, `--bake` or `--repeat-trial`",
