@@ -304,7 +304,7 @@ func TestAbortIsResent(t *testing.T) {
 			s.t.Fatal(err)
 		}
 		ends(wire.ExitRollout, "")
-		_, ends = s.bake("")
+		_, ends = s.bake("--replace-hotfix name --replace-hotfix added --replace-hotfix extra")
 		if again, err := abort("first"); err != nil || !again.Replayed {
 			s.t.Errorf("the resend got %+v, %v", again, err)
 		}
