@@ -41,7 +41,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 func execute(ctx context.Context, a *cli.App, args []string) int {
 	a.Host = cmp.Or(a.Host, proc.Local)
 	a.Stdout, a.Stderr, a.Progress = term.ConnectOutlets(a.Stdout, a.Stderr, a.Env, proc.WriteOutput)
-	defer cli.FlushMessages(a)
+	defer cli.FlushMessages(ctx, a)
 	root := rootCommand(a)
 	root.SetArgs(slices.Concat([]string{}, args)) // for nil, cobra would use os.Args
 	root.SetIn(a.Stdin)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -14,8 +15,8 @@ import (
 func QueueMessages(a *App, cmd *cobra.Command) {
 	if looksAfterService(cmd) {
 		term.QueueOutlets(a.Stdout, a.Stderr)
-		cmd.PostRunE = func(*cobra.Command, []string) error { // runs only after a success
-			if FlushMessages(a) {
+		cmd.PostRunE = func(cmd *cobra.Command, _ []string) error { // runs only after a success
+			if FlushMessages(cmd.Context(), a) {
 				return nil
 			}
 			fmt.Fprintln(a.Stderr, "fencekv: apart from its output, the command has succeeded")
@@ -37,13 +38,13 @@ func looksAfterService(cmd *cobra.Command) bool {
 }
 
 // FlushMessages waits for the queued messages while their reader makes progress. It waits for results without a
-// limit, unless SIGINT or SIGTERM has come before. A new signal ends each wait. It returns false if a result is
-// incomplete. Only the first call does anything.
-func FlushMessages(a *App) bool {
+// limit, unless SIGINT, SIGTERM or the end of ctx has come before. A new signal ends each wait. It returns false if a
+// result is incomplete. Only the first call does anything.
+func FlushMessages(ctx context.Context, a *App) bool {
 	if a.isFlushed {
 		return true
 	}
 	a.isFlushed = true
 	before := proc.StopSignals()
-	return term.FlushOutlets(a.Stdout, a.Stderr, before == 0, func() bool { return proc.StopSignals() > before })
+	return term.FlushOutlets(a.Stdout, a.Stderr, before == 0 && ctx.Err() == nil, func() bool { return proc.StopSignals() > before })
 }
