@@ -341,7 +341,7 @@ func TestEndRolloutKeepsToRights(t *testing.T) {
 			var baking sync.WaitGroup
 			name, verb := fmt.Sprint("caller", i), []string{"abort", "accept"}[i/3]
 			baking.Go(func() {
-				ci.run("apply - app/ --rollout --min-consumers 0 --bake 1h", "name: new", []int{wire.ExitRollout, 0}[i/3], name)
+				ci.run("apply - app/ --rollout --min-consumers 0 --bake 1h", "name: "+name, []int{wire.ExitRollout, 0}[i/3], name)
 			})
 			time.Sleep(time.Second)
 			refusal := principal(name, rights).run("rollout "+verb+" app/", "", wire.ExitServer, "this needs the rights")

@@ -163,8 +163,6 @@ var breaks = []intendedBreak{
 		changelog: "Set `StrictCache` or `Convert` in Go's `ConfigOptions`",
 		names:     removedFrom("client", "ConfigOptions*.Convert", "ConfigOptions*.StrictCache"),
 		edits: []edit{
-			{"docs/develop/client.md", "\tConvert:     true,\n", ""},
-			{"docs/develop/client.md", "\tStrictCache: true,\n", ""},
 			{"client/test/convert_test.go", " Convert: convert,", ""},
 			{"client/test/convert_test.go", " Convert: true,", ""},
 			{"client/test/liveconfig_test.go", "\t\tsetMode(t, c, \"42\")\n\t\tcheckMode(t, config.Load(), \"swordfish\", \"cannot unmarshal number\")\n", ""},

@@ -65,7 +65,7 @@ func explainLostCanary(c *cli.Caller, lost wire.Canary) error {
 func adviseAccepting(c *cli.Caller, all []wire.Canary) string {
 	var lines []string
 	for _, canary := range all {
-		line := "\nThe others wait for a change of a prefix that you may not read. Its owner can run fencekv rollout accept"
+		line := "\nThe others wait for a change of a prefix that you may not read. Its owner can accept it"
 		if canary.Prefix != "" {
 			line = "\nIf you are sure that the values are good, give them to all: " + trees.EndCommand(c, "accept", canary.Prefix, canary.Revision)
 		}
