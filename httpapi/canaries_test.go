@@ -70,7 +70,7 @@ func TestCanarySkipsTheQueue(t *testing.T) {
 	withLayers(t, func(t *testing.T, s layerSite) {
 		const crowd = 300
 		s.startChecked("other")
-		old := s.startChecked("canary")
+		s.startChecked("canary")
 		done := make(chan struct{}, crowd)
 		for n := range crowd {
 			target := fmt.Sprint("/v1/config?layer=app/base/&consumer=rollouts/app/base/@consumers/", n)
@@ -82,7 +82,7 @@ func TestCanarySkipsTheQueue(t *testing.T) {
 		}
 		synctest.Wait()
 		s.commit("base/rps=1")
-		old = s.config(asCanary)
+		old := s.config(asCanary)
 		s.reportChecked("canary", wire.ConsumerHealthy, old, old)
 		began := time.Now()
 		s.next(asCanary, old, func() { s.commit("web/rps=3") })

@@ -217,7 +217,7 @@ func TestStagedApply(t *testing.T) {
 	t.Parallel()
 	for _, language := range consumerLanguages {
 		t.Run(language, func(t *testing.T) {
-			s, staged := startStagedService(t), []string{"--rollout", "--stages", "1", "--bake", "0s"}
+			s, staged := startStagedService(t), []string{"--stages", "1", "--bake", "0s", "--repeat-trial=false"}
 			canary := startConsumer(t, language, s.env...)
 			s.accept("good", canary)
 			other := startConsumer(t, language, s.env...)

@@ -38,8 +38,7 @@ var guides = map[string]guide{
 		tools: []string{"curl", "nginx", "pgrep"},
 		edits: []string{
 			"/var/cache/", "", "/etc/nginx/", "", "/run/", "", "--exec-timeout 10s", "--exec-timeout 5s",
-			"localhost:8080/healthz --check", "localhost:8730/healthz --check", "localhost:8080/healthz -- ", "localhost:8730/healthz -- ",
-			"localhost:8080/ -- ", "localhost:8730/ -- ",
+			"localhost:8080/healthz", "localhost:8730/healthz", "localhost:8080/healthz", "localhost:8730/healthz",
 		},
 	},
 	"configure/templates":     {},

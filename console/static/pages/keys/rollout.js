@@ -162,7 +162,7 @@ export function whyStuck({ rollout, counts, untested }) {
 
 /**
  * Says how a stuck rollout can end.
- * @param {Parameters<typeof nextRun>[0]} status
+ * @param {Parameters<typeof nextRun>[0] & {rollout?: any}} status
  * @param {boolean} [blamed] whether consumers fail because of its change
  */
 export function wayOn(status, blamed = false) {

@@ -33,7 +33,7 @@ both_serve 100
 await 'cat web.json' limits/rps
 fencekv put app/web/limits/rps 200
 both_serve 200
-await "$(span 'fencekv rollout status') | head -n 1" "$(span healthy)"
+await "$(span 'fencekv rollout status') | head -n 1" "$(span healthy): 2 of 2"
 
 fencekv put app/web/limits/rps "it's broken"
 await "$(span 'fencekv rollout status')" "$(span refused)"
