@@ -30,8 +30,9 @@ const (
 )
 
 const (
-	canaryDelay = 2 * time.Second // that a good write may take longer
-	lostPlace   = 5 * time.Minute // for which a canary that has ended keeps its place
+	canaryDelay = 2 * time.Second  // that a good write may take longer
+	lostPlace   = 5 * time.Minute  // for which a canary that has ended keeps its place
+	restoreWait = 20 * time.Second // for which a start may wait while the canary of a restore has not passed
 )
 
 // writeStories have writes that no pipeline watches.
@@ -366,6 +367,29 @@ func (w *world) awaitStoreValues(limit time.Duration) {
 }
 
 // The callers of the methods below hold w.mu.
+
+// runsFrom returns from when a consumer must report. One that waits for its first values after a restore doesn't run yet.
+func (l *life) runsFrom() time.Time {
+	w, s := l.w, l.service
+	isBad := func(p *program) bool {
+		return p.from.After(w.restoredAt) && p.from.Before(l.started) && slices.ContainsFunc(settingNames, func(name string) bool {
+			c := w.changeOf(p.values[name])
+			return c != nil && c.sickens && c.revision < w.restored
+		})
+	}
+	if !s.checked || s.kind == "FollowConfig" || !s.has(isBad) {
+		return l.started
+	}
+	pause := time.Second // before it asks again
+	if s.kind == "Follow" {
+		pause = 7500 * time.Millisecond // its longest backoff, with jitter
+	}
+	latest := l.started.Add(restoreWait + pause)
+	if len(l.programs) > 0 && l.programs[0].from.Before(latest) {
+		return l.programs[0].from
+	}
+	return latest
+}
 
 func (w *world) excuseWrite(e exception) {
 	w.tell("the exception %q applies", e)

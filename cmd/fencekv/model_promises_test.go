@@ -252,7 +252,7 @@ func (w *world) checkCounts(v view) {
 		}
 		exits := len(i.failures) > 0 && !w.isKnown(i.failures[len(i.failures)-1].at, false)
 		seemsRestart := i.service.kind == "Follow" && time.Since(i.last().started) < client.DefaultTTL/2 // of a namesake
-		if i.isUp() && w.isKnown(i.last().started, false) && !exits && !seemsRestart {
+		if i.isUp() && w.isKnown(i.last().runsFrom(), false) && !exits && !seemsRestart {
 			least[i.service]++
 		}
 	}
