@@ -79,7 +79,7 @@ type StageProgress struct {
 // its undo. They could not test the same values again.
 type Recovery struct {
 	Revision  uint64   `json:"revision"` // of the change
-	Keys      []string `json:"keys"`     // that it has written or deleted, sorted
+	Keys      []string `json:"keys"`     // that it has written or deleted, sorted, without those whose data the undo has kept
 	Consumers int64    `json:"consumers"`
 	Names     []string `json:"names"` // of the first 10
 }

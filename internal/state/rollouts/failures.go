@@ -71,11 +71,23 @@ func (f *Fleet) noteFailure(i *instance, p *process) {
 
 // firstFailed returns the first keys with which a process has failed since it was healthy. Not all clients say
 // that, but their earlier reports do. A sickness doesn't excuse a later refusal of keys, or a health check would
-// weaken the protection. Nor does a value that was undone excuse the same failure after it is written again.
+// weaken the protection. A failure that began with a value that was undone begins anew when that is written again.
 func (f *Fleet) firstFailed(p *process) version {
-	first := p.version()
+	first, repeats := f.traceRefusals(p)
+	for _, keys := range repeats {
+		if f.past.isWrittenAgain(p.layers, first, keys) {
+			return keys
+		}
+	}
+	return first
+}
+
+// traceRefusals returns the first keys of the latest series of refusals, and those in it that repeat an undone value,
+// the newest first.
+func (f *Fleet) traceRefusals(p *process) (first version, repeats []version) {
+	first = p.version()
 	if p.hasDiedTrying() { // that is worse than an earlier refusal, which therefore doesn't excuse it
-		return first
+		return first, nil
 	}
 	rejects, hasRefused := p.rejectsKeys(), false
 	for r := range p.reports(anyValue) {
@@ -83,26 +95,26 @@ func (f *Fleet) firstFailed(p *process) version {
 			break
 		}
 		if r.Sick && rejects {
-			return first
+			return first, repeats
 		}
 		if r.State != wire.ConsumerRefused {
 			continue
 		}
 		keys := newVersion(r.Revision, r.Held)
 		if hasRefused && f.past.isWrittenAgain(p.layers, keys, first) {
-			return first
+			repeats = append(repeats, first)
 		}
 		first, hasRefused = keys, true
 	}
 	if p.Failed != 0 && p.Running <= p.Failed {
 		first.revision = p.Failed
 	}
-	return first
+	return first, repeats
 }
 
 // continues reports whether a process that fails with some keys has the failure of the one before it.
 func (f *Fleet) continues(x *failure, p *process, keys version) bool {
-	if !f.follows(x, p) || f.past.isWrittenAgain(p.layers, x.latest, keys) {
+	if !f.follows(x, p) || f.beginsAnew(x, p, keys) {
 		return false
 	}
 	isSame := f.past.isSame(p.layers, x.latest, keys)
@@ -113,6 +125,13 @@ func (f *Fleet) continues(x *failure, p *process, keys version) bool {
 		return false
 	}
 	return !f.hasRecovered(x, p) && (isSame || !f.wasCorrected(x, p, keys))
+}
+
+// beginsAnew reports whether a process fails with a value that was undone during a failure, and is written again.
+// A sickness that is older than that value just goes on.
+func (f *Fleet) beginsAnew(x *failure, p *process, keys version) bool {
+	staysSick := x.isSickness() && p.isUncured() && !p.end.isCrash()
+	return f.past.isWrittenAgain(p.layers, x.latest, keys) && (!staysSick || f.past.isWrittenAgain(p.layers, x.began, keys))
 }
 
 // isFirstRefusal reports whether a refusal of some keys is news, because they differ from those with which

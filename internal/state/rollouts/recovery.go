@@ -1,6 +1,7 @@
 package rollouts
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -22,7 +23,7 @@ func (sc *scope) findRecoveries(all []judged) (found []wire.Recovery) {
 	for _, u := range sc.findUndone() {
 		var names []string
 		for _, j := range all {
-			if j.isRecoveringFrom(u) {
+			if j.isRecoveringFrom(&sc.past, u) {
 				names = append(names, j.newest().Name)
 			}
 		}
@@ -31,7 +32,7 @@ func (sc *scope) findRecoveries(all []judged) (found []wire.Recovery) {
 		}
 		slices.Sort(names)
 		found = append(found, wire.Recovery{
-			Revision: u.change, Keys: sc.past.keysOf(sc.prefix, u.change), Consumers: int64(len(names)), Names: firstOf(names, maxNamed),
+			Revision: u.change, Keys: sc.past.keysOf(sc.prefix, u), Consumers: int64(len(names)), Names: firstOf(names, maxNamed),
 		})
 	}
 	return found
@@ -49,10 +50,15 @@ func (sc *scope) findUndone() (undone []undoneChange) {
 	return firstOf(undone, maxNamed)
 }
 
-// keysOf returns the keys of a layer that a change has written or deleted.
-func (p *past) keysOf(layer string, change uint64) (keys []string) {
-	for _, written := range p.writtenAfter(layer, change-1) {
-		if v := p.valueIn(written.key, version{revision: change}); v != nil && v.Revision == change {
+// keysOf returns the keys of a layer that a change has written or deleted, except those whose data its undo has kept.
+func (p *past) keysOf(layer string, u undoneChange) (keys []string) {
+	for _, written := range p.writtenAfter(layer, u.change-1) {
+		v := p.valueIn(written.key, version{revision: u.change})
+		if v == nil || v.Revision != u.change {
+			continue
+		}
+		old := p.valueIn(written.key, version{revision: u.undo})
+		if old == nil || old.Deleted != v.Deleted || !bytes.Equal(old.Data, v.Data) {
 			keys = append(keys, written.key)
 		}
 	}
@@ -68,18 +74,18 @@ type recoveryFacts struct {
 	recovered    bool // it has been healthy since
 }
 
-func (i *instance) isRecoveringFrom(u undoneChange) bool {
+func (i *instance) isRecoveringFrom(past *past, u undoneChange) bool {
 	p := i.newest()
 	if p.end != running || p.lastHealthy().revision >= u.undo {
 		return false
 	}
-	f := i.collectRecovery(u)
+	f := i.collectRecovery(past, u)
 	staysSick := f.harmed && p.checksItself()
 	return f.workedBefore && !f.recovered && (!f.hasResult || staysSick)
 }
 
 // collectRecovery reads the reports back to the last one before the change.
-func (i *instance) collectRecovery(u undoneChange) (f recoveryFacts) {
+func (i *instance) collectRecovery(past *past, u undoneChange) (f recoveryFacts) {
 	var hadChange bool
 	for _, p := range slices.Backward(i.processes) {
 		var oldest *wire.ConsumerReport
@@ -93,12 +99,13 @@ func (i *instance) collectRecovery(u undoneChange) (f recoveryFacts) {
 				f.harmed = f.harmed || !hadChange && (!isHealthy || p.end.isCrash())
 				hadChange, oldest = true, r
 			default:
-				f.workedBefore = hadChange && r.Running != 0 && r.Failed == 0
+				wasFailing := r.Failed != 0 || !isHealthy && r.CheckFailure != ""
+				f.workedBefore = hadChange && r.Running != 0 && !wasFailing
 				return f
 			}
 		}
 		if p.hasLostReports() {
-			f.workedBefore = oldest != nil && i.seemsToHaveWorked(oldest, u.change)
+			f.workedBefore = oldest != nil && i.seemsToHaveWorked(past, oldest, u.change)
 			return f
 		}
 	}
@@ -106,12 +113,14 @@ func (i *instance) collectRecovery(u undoneChange) (f recoveryFacts) {
 }
 
 // seemsToHaveWorked is for an instance whose oldest kept report already has a change. If it has passed with that, the
-// change may have cured it, unless its service works without the change now.
-func (i *instance) seemsToHaveWorked(oldest *wire.ConsumerReport, change uint64) bool {
-	if newVersion(oldest.Running, oldest.RunningHeld).has(change) {
+// change may have cured it, unless its service works without the change now. If not, it must have passed with all
+// that came before.
+func (i *instance) seemsToHaveWorked(past *past, oldest *wire.ConsumerReport, change uint64) bool {
+	passed := newVersion(oldest.Running, oldest.RunningHeld)
+	if passed.has(change) {
 		return slices.ContainsFunc(i.service.instances, func(other *instance) bool { return other != i && other.newest().isPassing() })
 	}
-	return oldest.Running != 0 && (oldest.Failed == 0 || oldest.Failed >= change)
+	return past.covers(i.newest().layers, passed, newVersion(change-1, oldest.Held)) && (oldest.Failed == 0 || oldest.Failed >= change)
 }
 
 // isWrittenAgain reports whether a rollback has replaced a value of some keys, and later keys have that value again.
