@@ -65,6 +65,14 @@ func TestModelOfFleet(t *testing.T) {
 	}
 }
 
+// If this fails, a sickness from before or after an undone change holds up a good one, or undoes it.
+func TestModelOfUnrelatedSickness(t *testing.T) {
+	t.Parallel()
+	for seed, story := range map[uint64]func(*world){203: (*world).drawMerges, 239: (*world).drawMerges, 264: (*world).drawDefaults} {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { inWorld(t, seed, 1, story) })
+	}
+}
+
 // storyOf gives three of eight seeds to the operations, which take turns. So the first 16 have them all.
 func storyOf(seed uint64) func(*world) {
 	n := slices.Index([]uint64{2, 5, 7}, seed%8)
