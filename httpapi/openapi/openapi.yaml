@@ -4127,7 +4127,7 @@ components:
       required: [revision, keys, consumers, names]
       properties:
         revision: {type: integer, format: int64, description: Of the change.}
-        keys: {type: array, items: {type: string}, description: "That the change has written or deleted, sorted."}
+        keys: {type: array, items: {type: string}, description: "Whose values the undo has changed, sorted."}
         consumers: {type: integer, format: int64}
         names: {type: array, items: {type: string}, description: Of the first 10.}
 
