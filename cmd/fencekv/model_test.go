@@ -68,7 +68,8 @@ func TestModelOfFleet(t *testing.T) {
 // If this fails, a sickness from before or after an undone change holds up a good one, or undoes it.
 func TestModelOfUnrelatedSickness(t *testing.T) {
 	t.Parallel()
-	for seed, story := range map[uint64]func(*world){203: (*world).drawMerges, 239: (*world).drawMerges, 264: (*world).drawDefaults} {
+	merges := (*world).drawMerges
+	for seed, story := range map[uint64]func(*world){199: merges, 203: merges, 239: merges, 264: (*world).drawDefaults} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { inWorld(t, seed, 1, story) })
 	}
 }

@@ -75,11 +75,18 @@ func (f *Fleet) noteFailure(i *instance, p *process) {
 func (f *Fleet) firstFailed(p *process) version {
 	first, repeats := f.traceRefusals(p)
 	for _, keys := range repeats {
-		if f.past.isWrittenAgain(p.layers, first, keys) {
+		if f.past.isWrittenAgain(p.layers, first, keys) && !f.isSickAfterRepeated(p, first, keys) {
 			return keys
 		}
 	}
 	return first
+}
+
+// isSickAfterRepeated reports whether a process has passed with a value that is written again, and got sick only with
+// a later write. Its sickness then says nothing about that value.
+func (f *Fleet) isSickAfterRepeated(p *process, began, keys version) bool {
+	passed := p.lastHealthy()
+	return p.Sick && f.past.isWrittenAgain(p.layers, passed, keys) && !f.past.isSame(p.layers, passed, began)
 }
 
 // traceRefusals returns the first keys of the latest series of refusals, and those in it that repeat an undone value,
