@@ -13,8 +13,8 @@ import (
 
 // The leader continues a stuck rollout whose record has settings. This file says when it may, and who does so now.
 
-// maxRecordAge keeps a forgotten rollout from releasing its change when nobody expects it.
-const maxRecordAge = 24 * time.Hour
+// MaxRecordAge keeps a forgotten rollout from releasing its change when nobody expects it.
+const MaxRecordAge = 24 * time.Hour
 
 // MaxContinued limits the rollouts that the leader continues at once. The others wait, unless it must undo them.
 const MaxContinued = 16
@@ -87,7 +87,7 @@ func (r *Live) findObstacle(s *fsm.State, prefix string, now time.Time) string {
 		return "its record is not as apply has stored it"
 	case r.Value.Person != "":
 		return "a person who has signed in has started it"
-	case now.Sub(time.UnixMilli(r.Value.WallMs)) >= maxRecordAge:
+	case now.Sub(time.UnixMilli(r.Value.WallMs)) >= MaxRecordAge:
 		return "its record is more than a day old"
 	case s.CheckAccess(who, r.needs(prefix)...) != "", s.CreatedAt(who.Principal) > r.Value.Revision:
 		return "the principal that has stored its record is disabled or revoked, or lacks a right"

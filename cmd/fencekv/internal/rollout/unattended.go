@@ -3,20 +3,17 @@ package rollout
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // UnattendedFlag is no setting of a target either, because it says who watches the job.
 const UnattendedFlag = "unattended"
-
-// longestBake is how long the leader continues a rollout that makes no step.
-const longestBake = 24 * time.Hour
 
 // inheritsRollout reports whether the run resumes a rollout that the leader would continue. It takes the leader's
 // place, so it must also take over the duty to undo.
@@ -57,7 +54,7 @@ func (n *narrator) warnOfObstacles(ctx context.Context) {
 	if n.check != "" {
 		warn("the leader can't run --check")
 	}
-	if n.bake >= longestBake {
+	if n.bake >= rollouts.MaxRecordAge {
 		warn("the leader can't finish a bake of a day or more")
 	}
 	s, err := trees.ReadRollout(ctx, n.client, n.prefix, 1, withStages)
