@@ -148,7 +148,8 @@ func (w *world) expectCanary(s *fleetService, bad *fleetChange) (canary *instanc
 		isNamed := func(c wire.Canary) bool {
 			return c.Failing && c.Waiting == int64(len(s.instances)-1) && (s.kind == "Follow" || strings.HasPrefix(c.Name, canary.name))
 		}
-		if w.checkSpread(bad, bad.written); !slices.ContainsFunc(all.Canaries, isNamed) {
+		w.checkSpread(bad, bad.written)
+		if !slices.ContainsFunc(all.Canaries, isNamed) {
 			w.breaks(statusIsTrue, "%s fails with %s, and the others wait, but the canaries are %v: %s", canary.name, bad.value, all.Canaries, all)
 		}
 	})

@@ -159,7 +159,8 @@ func (c *cachedService) dueAt(state *fsm.State) time.Time {
 func (c *cachedService) await() (done func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.polls++; c.polls == 1 {
+	c.polls++
+	if c.polls == 1 {
 		var ctx context.Context
 		ctx, c.stop = context.WithCancel(context.Background())
 		go c.follow(ctx)
@@ -167,7 +168,8 @@ func (c *cachedService) await() (done func()) {
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if c.polls--; c.polls == 0 {
+		c.polls--
+		if c.polls == 0 {
 			c.stop()
 		}
 	}

@@ -109,7 +109,8 @@ func (p *Plan) findFailedValues(ctx context.Context, keys []string) (found Faile
 				break
 			}
 		}
-		if reads++; reads == maxHistoryReads {
+		reads++
+		if reads == maxHistoryReads {
 			break
 		}
 	}
