@@ -46,7 +46,7 @@ func (v Service) Layers() []string { return strings.Split(v.layers, wire.LayerSe
 func (v Service) DependsOn() (prefixes []string) {
 	for _, layer := range v.Layers() {
 		prefixes = append(prefixes, layer, wire.RolloutPrefix+layer)
-		for folder := range foldersOf(layer) {
+		for folder := range rollouts.FoldersOf(layer) {
 			if folder != layer {
 				prefixes = append(prefixes, rollouts.RecordKey(folder), AcceptedKey(folder))
 			}

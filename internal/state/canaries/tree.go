@@ -130,7 +130,7 @@ func (v Service) Stamp(s *fsm.State) (stamp uint64) {
 		stamp = max(stamp, e.Now.Revision)
 	}
 	for _, layer := range layers {
-		for folder := range foldersOf(layer) {
+		for folder := range rollouts.FoldersOf(layer) {
 			if e := s.Entry(AcceptedKey(folder)); e != nil {
 				stamp = max(stamp, e.Now.Revision)
 			}
@@ -141,7 +141,7 @@ func (v Service) Stamp(s *fsm.State) (stamp uint64) {
 
 // isAccepted reports whether somebody has forced a write of a layer through.
 func isAccepted(s *fsm.State, layer string, write uint64) bool {
-	for folder := range foldersOf(layer) {
+	for folder := range rollouts.FoldersOf(layer) {
 		e := s.Entry(AcceptedKey(folder))
 		if e == nil {
 			continue
@@ -177,16 +177,6 @@ func configuration(s *fsm.State, layers []string) iter.Seq[*fsm.Entry] {
 				if !e.Now.Leased && !yield(e) {
 					return
 				}
-			}
-		}
-	}
-}
-
-func foldersOf(key string) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for i := range len(key) {
-			if key[i] == '/' && !yield(key[:i+1]) {
-				return
 			}
 		}
 	}

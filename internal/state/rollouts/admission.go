@@ -116,7 +116,7 @@ func (r *Live) isOvertaken(s *fsm.State, prefix string, revision uint64) bool {
 // recordedAround yields the prefixes that may have a record, and keys in common with another prefix.
 func recordedAround(s *fsm.State, prefix string) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for folder := range foldersOf(prefix) {
+		for folder := range FoldersOf(prefix) {
 			if folder != prefix && s.Entry(RecordKey(folder)) != nil && !yield(folder) {
 				return
 			}

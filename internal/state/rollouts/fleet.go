@@ -235,7 +235,7 @@ type recordAt struct {
 
 // wasHeldBack reports whether stages were holding back a write at a revision.
 func (f *Fleet) wasHeldBack(w write, at uint64) bool {
-	for folder := range foldersOf(w.key) {
+	for folder := range FoldersOf(w.key) {
 		id := recordAt{folder, at}
 		r, known := f.records[id]
 		if !known {

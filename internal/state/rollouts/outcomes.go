@@ -92,7 +92,7 @@ func findFailure(outcomes []outcome, v *fsm.Value) *wire.FailedRollout {
 // ofKey returns the outcomes of a key, the newest first.
 func (o *Outcomes) ofKey(e *fsm.Entry) (outcomes []outcome) {
 	var records [][]pastRecord
-	for folder := range foldersOf(e.Key) {
+	for folder := range FoldersOf(e.Key) {
 		if found := o.recordsOf(folder); len(found) > 0 {
 			records = append(records, found)
 		}

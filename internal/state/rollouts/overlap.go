@@ -13,7 +13,7 @@ const maxOverlapping = 10
 
 // Overlapping returns the unfinished rollouts of the prefixes above a prefix, and then of those below it.
 func Overlapping(s *fsm.State, prefix string) (found []wire.RolloutRef) {
-	for _, other := range slices.AppendSeq(slices.Collect(foldersOf(prefix)), recorded(s, prefix)) {
+	for _, other := range slices.AppendSeq(slices.Collect(FoldersOf(prefix)), recorded(s, prefix)) {
 		if other == prefix || len(found) == maxOverlapping {
 			continue
 		}
@@ -28,8 +28,8 @@ func refTo(r *wire.Rollout) *wire.RolloutRef {
 	return &wire.RolloutRef{Prefix: r.Prefix, Phase: r.Phase, Revision: r.Revision, ContinuedBy: r.ContinuedBy}
 }
 
-// foldersOf yields the prefixes of a key that end in a slash, the shortest first.
-func foldersOf(key string) iter.Seq[string] {
+// FoldersOf yields the prefixes of a key that end in a slash, the shortest first.
+func FoldersOf(key string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for i := range len(key) {
 			if key[i] == '/' && !yield(key[:i+1]) {

@@ -220,7 +220,7 @@ func (r *Live) isWatched(s *fsm.State, prefix string) bool {
 // HeldLock returns the lock with the token of a rollout, which is prefix or one above it. It returns ""
 // unless that lock is held.
 func HeldLock(s *fsm.State, prefix string, token uint64) string {
-	for folder := range foldersOf(prefix) {
+	for folder := range FoldersOf(prefix) {
 		if f := s.Fence(folder); f != nil && f.Lock != nil && f.Lock.Token == token {
 			return f.Resource
 		}
