@@ -29,8 +29,8 @@ func TestVersions(t *testing.T) {
 	}
 }
 
-// If this fails, the manual names a version that we don't test with, or no row runs a pin.
-func TestManualListsThePins(t *testing.T) {
+// If this fails, the README names a version that we don't test with, or no row runs a pin.
+func TestReadmeListsThePins(t *testing.T) {
 	rows := map[string][]string{} // by pin
 	for _, line := range matches(t, "matrix.txt", `(?m)^([a-z]\S*) +(\S+)`) {
 		for name := range strings.SplitSeq(line[2], ",") {
@@ -52,11 +52,11 @@ func TestManualListsThePins(t *testing.T) {
 		}
 		want = append(want, version+" | "+strings.Join(slices.Compact(rows[pin.Name]), ", "))
 	}
-	for _, line := range matches(t, "../../../docs/reference/testing.md", `(?m)^\|[^|]+\| ([\d.]+ \|[^|\n]+) \|`) {
+	for _, line := range matches(t, "README.md", `(?m)^\|[^|]+\| ([\d.]+ \|[^|\n]+) \|`) {
 		got = append(got, line[1])
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("versions and rows in docs/reference/testing.md (-want +got):\n%s", diff)
+		t.Errorf("versions and rows in README.md (-want +got):\n%s", diff)
 	}
 }
 
