@@ -147,10 +147,10 @@ func commandArguments(cmd *cobra.Command, words []string) (args []string, open b
 }
 
 // messages returns the texts of the product by file: the strings of its Go code, and all of the
-// console, the clients for other languages and the pages of the alerts.
+// console, the clients for other languages and the runbook.
 func messages(t *testing.T) map[string][]string {
 	all := map[string][]string{}
-	for _, dir := range strings.Fields("client clients cluster cmd console/static docs/alerts fsm httpapi internal schema snapshot terraform") {
+	for _, dir := range strings.Fields("client clients cluster cmd console/static docs/operate/runbook.md fsm httpapi internal schema snapshot terraform") {
 		err := filepath.WalkDir("../../"+dir, func(path string, entry fs.DirEntry, err error) error {
 			switch extension := filepath.Ext(path); {
 			case err != nil:
@@ -158,7 +158,7 @@ func messages(t *testing.T) map[string][]string {
 				return fs.SkipDir
 			case extension == ".go" && !strings.HasSuffix(path, "_test.go"):
 				all[path], err = goStrings(path)
-			case extension == ".java" || extension == ".js" || extension == ".py" || dir == "docs/alerts" && !entry.IsDir():
+			case extension == ".java" || extension == ".js" || extension == ".py" || dir == "docs/operate/runbook.md":
 				var text []byte
 				text, err = os.ReadFile(path)
 				all[path] = []string{regexp.MustCompile(`\$?\{[\w.]+\}`).ReplaceAllString(string(text), filledIn)}

@@ -1,4 +1,5 @@
-# Alert rules for fencekv. docs/operate/monitoring.md says how to set them up.
+# Alert rules for fencekv. docs/operate/runbook.md says how to set them up, and how to point their
+# links at your own copy of the manual.
 #
 # The name of the scrape job must begin with "fencekv". The label "cluster" must be the same on all
 # nodes of a cluster, and differ between clusters.
@@ -14,7 +15,7 @@ groups:
           severity: critical
         annotations:
           summary: "Cluster {{ $labels.cluster }} has no leader, or none of its nodes responds."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvNoLeader.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvnoleader
 
       - alert: FencekvCannotCommit
         expr: |
@@ -25,7 +26,7 @@ groups:
           severity: critical
         annotations:
           summary: "No node of cluster {{ $labels.cluster }} can commit writes."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvCannotCommit.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvcannotcommit
 
       # Nodes that each were bootstrapped alone may know nothing of each other. But they all lead.
       - alert: FencekvTwoClusters
@@ -37,7 +38,7 @@ groups:
           severity: critical
         annotations:
           summary: "The nodes of cluster {{ $labels.cluster }} are several clusters or have different contents, and may grant the same locks."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvTwoClusters.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvtwoclusters
 
       # It doesn't wait, because a restart may end the last copy of the data.
       - alert: FencekvFilesLost
@@ -46,7 +47,7 @@ groups:
           severity: critical
         annotations:
           summary: "Files of {{ $labels.instance }} are gone or replaced: back up now, and restart no node before that."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvFilesLost.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvfileslost
 
       - alert: FencekvNodeDown
         expr: up{job=~"fencekv.*"} == 0
@@ -55,7 +56,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} does not respond to Prometheus."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvNodeDown.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvnodedown
 
       # With service discovery, a node that is gone has no series, not even "up". A node that keeps
       # coming back at new addresses has none that lasts for FencekvNodeDown.
@@ -69,7 +70,7 @@ groups:
           severity: warning
         annotations:
           summary: "Prometheus does not find {{ $value }} of the voters of cluster {{ $labels.cluster }}."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvNodeMissing.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvnodemissing
 
       # Only the past knows the name of a cluster that is gone. The last line needs no past.
       - alert: FencekvClusterMissing
@@ -83,7 +84,7 @@ groups:
           severity: critical
         annotations:
           summary: "Prometheus finds no node of {{ with $labels.cluster }}cluster {{ . }}{{ else }}fencekv{{ end }}."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvClusterMissing.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvclustermissing
 
       - alert: FencekvNodeCutOff
         expr: |
@@ -94,7 +95,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} does not hear the leader."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvNodeCutOff.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvnodecutoff
 
       - alert: FencekvLeaderFlapping
         expr: max by (cluster) (increase(fencekv_leader_changes_total[15m])) > 5
@@ -102,7 +103,7 @@ groups:
           severity: warning
         annotations:
           summary: "Cluster {{ $labels.cluster }} keeps changing its leader."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvLeaderFlapping.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvleaderflapping
 
       - alert: FencekvNodeLagging
         expr: |
@@ -114,7 +115,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} is more than a minute behind."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvNodeLagging.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvnodelagging
 
       - alert: FencekvRequestsFailing
         expr: |
@@ -127,7 +128,7 @@ groups:
           severity: critical
         annotations:
           summary: "Cluster {{ $labels.cluster }} fails more than 5 % of its requests."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvRequestsFailing.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvrequestsfailing
 
       - alert: FencekvDiskSlow
         expr: histogram_quantile(0.99, rate(fencekv_log_write_duration_seconds_bucket[5m])) > 0.1
@@ -136,7 +137,7 @@ groups:
           severity: warning
         annotations:
           summary: "The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a write."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvDiskSlow.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvdiskslow
 
       - alert: FencekvDiskFilling
         expr: predict_linear(fencekv_storage_free_bytes[1h], 4 * 3600) < 0
@@ -145,7 +146,7 @@ groups:
           severity: warning
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full within four hours."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvDiskFilling.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvdiskfilling
 
       - alert: FencekvDiskLow
         expr: fencekv_storage_low == 1
@@ -154,7 +155,7 @@ groups:
           severity: critical
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvDiskLow.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvdisklow
 
       - alert: FencekvSnapshotsFailing
         expr: |
@@ -164,7 +165,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} can't write or receive a snapshot."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvSnapshotsFailing.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvsnapshotsfailing
 
       - alert: FencekvBackupOld
         expr: |
@@ -176,7 +177,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has no recent backup."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvBackupOld.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvbackupold
 
       - alert: FencekvNoBackups
         expr: |
@@ -187,7 +188,7 @@ groups:
           severity: warning
         annotations:
           summary: "Cluster {{ $labels.cluster }} makes no backups."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvNoBackups.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvnobackups
 
       - alert: FencekvClockStepped
         expr: increase(fencekv_clock_steps_total[10m]) > 0
@@ -195,7 +196,7 @@ groups:
           severity: warning
         annotations:
           summary: "The clock of {{ $labels.instance }} has jumped."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvClockStepped.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvclockstepped
 
       - alert: FencekvCertificateEnding
         expr: fencekv_certificate_end_timestamp_seconds - time() < 30 * 86400 >= 3 * 86400
@@ -204,7 +205,7 @@ groups:
           severity: warning
         annotations:
           summary: "The {{ $labels.port }} certificate of {{ $labels.instance }} expires within 30 days."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvCertificateEnding.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvcertificateending
 
       - alert: FencekvCertificateEnding
         expr: fencekv_certificate_end_timestamp_seconds - time() < 3 * 86400
@@ -213,7 +214,7 @@ groups:
           severity: critical
         annotations:
           summary: "The {{ $labels.port }} certificate of {{ $labels.instance }} has less than three days left."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvCertificateEnding.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvcertificateending
 
       - alert: FencekvCredentialExpiring
         expr: min by (cluster, principal, kind) (fencekv_credential_expiry_timestamp_seconds) - time() < 14 * 86400
@@ -222,7 +223,7 @@ groups:
           severity: warning
         annotations:
           summary: "A {{ $labels.kind }} of {{ $labels.principal }} expires within 14 days."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvCredentialExpiring.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvcredentialexpiring
 
       - alert: FencekvIssuerFailing
         expr: sum by (cluster, issuer) (increase(fencekv_issuer_fetch_failures_total[1h])) >= 2
@@ -230,7 +231,7 @@ groups:
           severity: warning
         annotations:
           summary: "Cluster {{ $labels.cluster }} has repeatedly failed to fetch the keys of the issuer {{ $labels.issuer }}."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvIssuerFailing.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvissuerfailing
 
       - alert: FencekvLoginsRefused
         expr: sum by (cluster) (increase(fencekv_logins_total{result="refused"}[1h])) >= 3
@@ -238,7 +239,7 @@ groups:
           severity: warning
         annotations:
           summary: "Cluster {{ $labels.cluster }} has repeatedly refused logins."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvLoginsRefused.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvloginsrefused
 
       - alert: FencekvMixedVersions
         expr: count by (cluster) (count by (cluster, version) (fencekv_build_info)) > 1
@@ -247,7 +248,7 @@ groups:
           severity: warning
         annotations:
           summary: "Cluster {{ $labels.cluster }} runs {{ $value }} versions of fencekv."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvMixedVersions.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvmixedversions
 
       - alert: FencekvUnprotected
         expr: fencekv_insecure == 1
@@ -256,7 +257,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} serves a network with --insecure-allow-plaintext."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvUnprotected.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvunprotected
 
       - alert: FencekvLateWrites
         expr: sum by (cluster) (increase(fencekv_late_writes_total[10m])) > 0
@@ -264,7 +265,7 @@ groups:
           severity: warning
         annotations:
           summary: "Cluster {{ $labels.cluster }} refused a write from a worker that did not have the lock."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvLateWrites.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvlatewrites
 
       - alert: FencekvChangeRefused
         expr: max by (cluster, prefix) (fencekv_change_state{state="refused"}) > 0
@@ -273,7 +274,7 @@ groups:
           severity: critical
         annotations:
           summary: "In cluster {{ $labels.cluster }}, a consumer of {{ $labels.prefix }} refuses its keys, crashes or fails its health check."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvChangeRefused.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvchangerefused
 
       - alert: FencekvConsumersBehind
         expr: max by (cluster, prefix, state) (fencekv_consumers{state=~"lagging|dropped"}) > 0
@@ -282,7 +283,7 @@ groups:
           severity: warning
         annotations:
           summary: "In cluster {{ $labels.cluster }}, consumers of {{ $labels.prefix }} are {{ $labels.state }}."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvConsumersBehind.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvconsumersbehind
 
       - alert: FencekvRolloutStuck
         expr: max by (cluster) (fencekv_rollouts_stuck) > 0
@@ -291,7 +292,7 @@ groups:
           severity: warning
         annotations:
           summary: "In cluster {{ $labels.cluster }}, a pipeline has died during its rollout."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvRolloutStuck.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvrolloutstuck
 
       # A node that lags has an old record, so all nodes must agree.
       - alert: FencekvJobOverdue
@@ -301,7 +302,7 @@ groups:
           severity: warning
         annotations:
           summary: "In cluster {{ $labels.cluster }}, the job {{ $labels.lock }} is {{ $labels.problem }}."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvJobOverdue.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvjoboverdue
 
       - alert: FencekvJobRunsLong
         expr: max by (cluster, lock) (fencekv_job_problem{problem="overrun"}) > 0
@@ -310,7 +311,7 @@ groups:
           severity: warning
         annotations:
           summary: "In cluster {{ $labels.cluster }}, the job {{ $labels.lock }} has held its lock for too long."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvJobRunsLong.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvjobrunslong
 
       - alert: FencekvLimitNear
         expr: |
@@ -334,7 +335,7 @@ groups:
           severity: warning
         annotations:
           summary: "Cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its limit on {{ $labels.limit }}."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvLimitNear.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvlimitnear
 
       - alert: FencekvQuotaNear
         expr: |
@@ -355,7 +356,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.prefix }} in cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its quota of {{ $labels.limit }}."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvQuotaNear.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvquotanear
 
       - alert: FencekvRequestWindowShort
         expr: min by (cluster) (fencekv_request_window_seconds) < 60
@@ -364,7 +365,7 @@ groups:
           severity: warning
         annotations:
           summary: "Cluster {{ $labels.cluster }} remembers requests for less than a minute."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvRequestWindowShort.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvrequestwindowshort
 
       - alert: FencekvLogLinesDropped
         expr: |
@@ -375,4 +376,4 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} can't write all lines of its log or audit log."
-          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvLogLinesDropped.md
+          runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvloglinesdropped

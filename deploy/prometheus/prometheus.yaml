@@ -1,4 +1,4 @@
-# A Prometheus configuration for one fencekv cluster. docs/operate/monitoring.md explains it.
+# A Prometheus configuration for one fencekv cluster. docs/operate/runbook.md explains it.
 # Paths are relative to this file.
 global:
   scrape_interval: 15s

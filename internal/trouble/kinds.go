@@ -15,7 +15,7 @@ type Kind struct {
 	quiet   time.Duration // replaces the constant for a condition that only rare requests meet
 }
 
-// The kinds. docs/operate/logs.md lists them.
+// The kinds. The manual leaves it to their messages and advice to explain them.
 var (
 	Connections = Kind{
 		"connections", "new connections are refused",

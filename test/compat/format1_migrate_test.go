@@ -103,7 +103,7 @@ func TestFormat1MigrationRefusesMistakes(t *testing.T) {
 	}
 }
 
-// TestFormat1ClusterIsUpgraded follows docs/operate/upgrade-older.md. The old binary must call none of the
+// TestFormat1ClusterIsUpgraded follows CHANGELOG.md#migrate-from-010. The old binary must call none of the
 // former addresses, where it could disturb nodes that still run.
 func TestFormat1ClusterIsUpgraded(t *testing.T) {
 	old := compat.First().Binary(t)

@@ -85,10 +85,10 @@ func (p *production) startBucket() {
 	p.admin.await("rclone mkdir remote:fencekv")
 }
 
-// startPrometheus follows docs/operate/monitoring.md. Only the durations differ: each minute in the rules
+// startPrometheus follows docs/operate/runbook.md. Only the durations differ: each minute in the rules
 // becomes a second, and an hour becomes 20 seconds.
 func (p *production) startPrometheus() {
-	step := p.commandsOf("docs/operate/monitoring.md")
+	step := p.commandsOf("docs/operate/runbook.md")
 	p.operate(step("access grant") + step("cp "))
 	for i, n := range p.nodes {
 		p.admin.run(fmt.Sprintf("sed -i s/10.0.0.%d:/%s:/ prometheus.yaml", i+1, n.address))

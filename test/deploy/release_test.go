@@ -168,9 +168,7 @@ func TestRelease(t *testing.T) {
 // alerts and the systemd unit send an operator.
 func checkManual(t *testing.T, dir string) {
 	t.Helper()
-	queue := []string{"docs/README.md", "docs/setup/install.md"}
-	alerts := machine.Run(t, "cat", machine.Path(t, "deploy/prometheus/alerts.yaml"))
-	queue = append(queue, regexp.MustCompile(`docs/alerts/\w+\.md`).FindAllString(alerts, -1)...)
+	queue := []string{"docs/README.md", "docs/setup/install.md", "docs/operate/runbook.md"}
 	link := regexp.MustCompile(`\]\(([^:#)]+\.(?:md|png|svg))[#)]`)
 	for i := 0; i < len(queue); i++ {
 		text, err := os.ReadFile(filepath.Join(dir, queue[i]))

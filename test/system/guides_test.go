@@ -41,9 +41,9 @@ var guides = map[string]guide{
 			"localhost:8080/healthz", "localhost:8730/healthz", "localhost:8080/healthz", "localhost:8730/healthz",
 		},
 	},
-	"configure/templates":     {},
-	"setup/tls":               {tools: []string{"openssl"}, edits: []string{"IP:10.0.0.1", "IP:127.0.0.1"}, until: "Renew"},
-	"operate/troubleshooting": {tools: []string{"curl"}, edits: []string{"DIR/", "n1/"}},
+	"configure/templates": {},
+	"setup/tls":           {tools: []string{"openssl"}, edits: []string{"IP:10.0.0.1", "IP:127.0.0.1"}, until: "Renew"},
+	"operate/runbook":     {tools: []string{"curl"}, edits: []string{"DIR/", "n1/"}, until: "Set up monitoring"},
 }
 
 var (

@@ -111,7 +111,7 @@ $ fencekv watch elected/leader --after 0 --limit 6
 `),
 }
 
-// If TestMoveCluster fails, the steps of docs/how-to/move-cluster.md lose the store or repeat a token.
+// If TestMoveCluster fails, the steps of docs/operate/members.md#move-a-whole-cluster lose the store or repeat a token.
 func TestMoveCluster(t *testing.T) {
 	t.Parallel()
 	script, err := os.ReadFile("testdata/move.sh")

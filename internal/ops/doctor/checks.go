@@ -16,7 +16,7 @@ import (
 	"github.com/fencekv/fencekv/internal/trouble"
 )
 
-// The limits of the checks. docs/operate/doctor.md lists them.
+// The limits of the checks. docs/operate/runbook.md lists them.
 const (
 	slowWrite     = 50 * time.Millisecond
 	verySlowWrite = 500 * time.Millisecond

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,13 +18,17 @@ import (
 
 	"github.com/fencekv/fencekv/test/deploy/machine"
 	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/page"
 )
 
-const rulesFile = "deploy/prometheus/alerts.yaml"
+const (
+	rulesFile = "deploy/prometheus/alerts.yaml"
+	runbook   = "docs/operate/runbook.md"
+)
 
 func TestMain(m *testing.M) { os.Exit(harness.Run(m)) }
 
-// If this fails, operators who follow docs/operate/monitoring.md get empty panels, false alarms or no alarms.
+// If this fails, operators who follow docs/operate/runbook.md get empty panels, false alarms or no alarms.
 func TestMonitoring(t *testing.T) {
 	machine.NeedTools(t, "prometheus", "promtool")
 	s := startSite(t)
@@ -39,24 +42,23 @@ func TestMonitoring(t *testing.T) {
 	t.Run("table of metrics", func(t *testing.T) { checkTable(t, healthy) })
 }
 
-// If this fails, an alert links to a page that does not exist.
-func TestEachAlertHasItsPage(t *testing.T) {
-	var want []string
+// If this fails, an alert's link doesn't lead to advice in the installed manual.
+func TestEachAlertIsInRunbook(t *testing.T) {
+	var want, got []string
 	for _, r := range readRules(t) {
-		page := "docs/alerts/" + r.Alert + ".md"
-		if link := r.Annotations["runbook_url"]; !strings.HasSuffix(link, "/"+page) {
+		if link := r.Annotations["runbook_url"]; link != "file:///usr/share/doc/fencekv/"+runbook+"#"+strings.ToLower(r.Alert) {
 			t.Errorf("%s links to %q", r.Alert, link)
 		}
-		if !strings.Contains(readFile(t, page), "\n## What to do\n") {
-			t.Errorf("%s does not say what to do", page)
-		}
-		want = append(want, machine.Path(t, page))
+		want = append(want, r.Alert)
+	}
+	headingWithText := regexp.MustCompile(`(?m)^### (Fencekv\w+)\n\n[^#]`)
+	for _, match := range headingWithText.FindAllStringSubmatch(readFile(t, runbook), -1) {
+		got = append(got, match[1])
 	}
 	slices.Sort(want)
-	got, err := filepath.Glob(machine.Path(t, "docs/alerts") + "/*")
-	must(t, err)
+	slices.Sort(got)
 	if diff := cmp.Diff(slices.Compact(want), got); diff != "" {
-		t.Errorf("pages (-want +got):\n%s", diff)
+		t.Errorf("headings of the runbook (-want +got):\n%s", diff)
 	}
 }
 
@@ -112,10 +114,10 @@ func checkTable(t *testing.T, scraped []series) {
 			served[histogramPart.ReplaceAllString(s.name(), "")] = true
 		}
 	}
-	documented := regexp.MustCompile(`fencekv_\w+`).FindAllString(readFile(t, "docs/operate/monitoring.md"), -1)
+	documented := regexp.MustCompile(`fencekv_\w+`).FindAllString(page.Section(readFile(t, runbook), "Metrics"), -1)
 	slices.Sort(documented)
 	if diff := cmp.Diff(slices.Sorted(maps.Keys(served)), slices.Compact(documented)); diff != "" {
-		t.Errorf("docs/operate/monitoring.md (-served +documented):\n%s", diff)
+		t.Errorf("%s (-served +documented):\n%s", runbook, diff)
 	}
 }
 

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Follows docs/how-to/move-cluster.md. Other ports play the new hosts.
+# Follows docs/operate/members.md#move-a-whole-cluster. Other ports play the new hosts.
 exec >all.out 2>&1
 set -x
 http=(127.0.0.1:8700 127.0.0.1:8710 127.0.0.1:8720)

@@ -28,7 +28,7 @@ func DoctorCommand(a *cli.App) *cobra.Command {
 		Long: `Check the cluster, and say what to do about each problem. One address is enough
 to find all members, even without a quorum. You need the right "metrics".
 
-A check that could not be made does not pass. docs/operate/doctor.md explains
+A check that could not be made does not pass. docs/operate/runbook.md explains
 the checks, and the table of protections that follows them.
 
 Exit codes: 0 all checks pass, 2 a check fails, 8 there are only warnings.`,

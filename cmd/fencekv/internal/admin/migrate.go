@@ -26,7 +26,7 @@ func MigrateCommand(a *cli.App) *cobra.Command {
 --yes, migrate only shows what it would do.
 
 Convert only one node, and let the others join it. Follow the steps in
-docs/operate/upgrade-older.md.
+CHANGELOG.md#migrate-from-010.
 
 The old binary applies the old log, on a copy and on loopback only.`,
 		Example:           "  fencekv migrate --name n1 --data /var/lib/fencekv --old-binary ./fencekv.old",
