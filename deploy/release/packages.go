@@ -79,7 +79,7 @@ func (r release) linuxPackage(format string, p platform, stage string) ([]byte, 
 	info := &nfpm.Info{
 		Name: "fencekv", Version: r.version, Arch: p.arch, MTime: r.date,
 		Section: "database", Priority: "optional", License: "Apache-2.0",
-		Maintainer: "The fencekv authors", Homepage: "https://" + module,
+		Maintainer: "The fencekv authors",
 		Description: "Replicated key-value store with fencing tokens\n" +
 			"fencekv grants locks, and refuses the writes of workers that have lost theirs.",
 	}

@@ -87,8 +87,32 @@ func TestPagesAreInFolders(t *testing.T) {
 
 // If this fails, a message, a comment or a file for operators names a page that has moved or is gone.
 func TestAddressesInAllFiles(t *testing.T) {
-	all, source := pages(t), os.DirFS("../..")
-	address := regexp.MustCompile(`docs/[\w./-]+\.md(#[\w-]+)?`)
+	all := pages(t)
+	address := regexp.MustCompile(`(docs/[\w./-]+|CHANGELOG)\.md(#[\w-]+)?`)
+	visitFiles(t, func(name string, text []byte) {
+		for _, written := range address.FindAll(text, -1) {
+			page, anchor, _ := strings.Cut(string(written), "#")
+			if all[page] == "" || anchor != "" && !slices.Contains(anchors(all[page]), anchor) {
+				t.Errorf("%s names %s, which has moved or does not exist", name, written)
+			}
+		}
+	})
+}
+
+// If this fails, a link sends people to a site of the project. There is none, so anybody could register it.
+func TestNoLinksToHostedCopy(t *testing.T) {
+	hosted := regexp.MustCompile(`https?://[\w.-]+\.(com|dev|io|org)/[\w./-]*fencekv/fencekv|https?://([\w.-]+\.)?fencekv\.(com|dev|io|org)\b`)
+	visitFiles(t, func(name string, text []byte) {
+		if link := hosted.Find(text); link != nil {
+			t.Errorf("%s links to %s, but the project has no hosted copy", name, link)
+		}
+	})
+}
+
+// visitFiles visits the contents of each file of the project.
+func visitFiles(t *testing.T, visit func(name string, text []byte)) {
+	t.Helper()
+	source := os.DirFS("../..")
 	skipped := []string{".git", "bin", "dist", "data", "test/compat/testdata"} // frozen files keep their addresses
 	err := fs.WalkDir(source, ".", func(name string, entry fs.DirEntry, err error) error {
 		skip := slices.Contains(skipped, name)
@@ -99,12 +123,7 @@ func TestAddressesInAllFiles(t *testing.T) {
 			return err
 		}
 		text, err := fs.ReadFile(source, name)
-		for _, written := range address.FindAll(text, -1) {
-			page, anchor, _ := strings.Cut(string(written), "#")
-			if all[page] == "" || anchor != "" && !slices.Contains(anchors(all[page]), anchor) {
-				t.Errorf("%s names %s, which has moved or does not exist", name, written)
-			}
-		}
+		visit(name, text)
 		return err
 	})
 	if err != nil {
