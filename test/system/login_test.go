@@ -25,7 +25,8 @@ func TestLoginPage(t *testing.T) {
 	k8s.Rotate()
 	node, later := harness.StartProtected(t, 1, "--small-numbers").Nodes[0], time.Now().Add(time.Hour)
 	account := k8s.Token("system:serviceaccount:shop:bill", later, map[string]any{"iss": "https://kubernetes.default.svc.cluster.local"})
-	followPage(t, "setup/login", fmt.Sprintf(`
+	workloads, _, _ := strings.Cut(readPage(t, "setup/login"), "\n## Single sign-on\n") // test/ui runs the rest
+	followText(t, workloads, fmt.Sprintf(`
 export FENCEKV_ADDR=%s FENCEKV_AUTH_TOKEN=%s CI_SERVER_URL=%s ID_TOKEN=%s
 kubectl() { case $3 in */jwks) echo '%s';; */openid-configuration) echo '{"issuer": "%s"}';; *) echo %s;; esac; }
 `, node.URL, node.Secret, ci.URL, ci.Token("project_path:shop/web:ref_type:branch:ref:main", later, nil), k8s.Keys(), k8s.URL, account))

@@ -20,7 +20,7 @@ import (
 	"github.com/fencekv/fencekv/test/kit/provider"
 )
 
-// office is a node with the grants of docs/setup/people.md.
+// office is a node with the grants of docs/setup/login.md.
 type office struct {
 	t        *testing.T
 	node     *harness.Node
@@ -29,7 +29,8 @@ type office struct {
 
 func newOffice(t *testing.T, flags ...string) *office {
 	o := &office{t, harness.StartProtected(t, 1, flags...).Nodes[0], provider.Start(t, "")}
-	file := regexp.MustCompile(`url: \S+`).ReplaceAllString(page.Blocks(readPage(t, "setup/people"))[0].Text, "url: "+o.provider.URL)
+	grants := page.Code(page.Section(readPage(t, "setup/login"), "People and groups"), "yaml")[0]
+	file := regexp.MustCompile(`url: \S+`).ReplaceAllString(grants, "url: "+o.provider.URL)
 	o.run(o.node.Secret, "access apply -", file, 0, "group on-call")
 	return o
 }
@@ -58,7 +59,7 @@ func (o *office) run(secret, line, input string, code int, want string) {
 	}
 }
 
-// If this fails, docs/setup/people.md is wrong about what people may do, or about who is on record.
+// If this fails, docs/setup/login.md is wrong about what people may do, or about who is on record.
 func TestPeoplePage(t *testing.T) {
 	o := newOffice(t)
 	admin := o.node.Secret

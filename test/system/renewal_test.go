@@ -11,6 +11,7 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/page"
 )
 
 // If this fails, a service's secret expires without warning, or nobody can tell whether it is in use.
@@ -20,7 +21,7 @@ func TestRenewalPage(t *testing.T) {
 $ fencekv doctor -o json 2>/dev/null | jq -r '.checks[] | select(.name == "credentials") | .result'
 pass
 `)
-	followText(t, readPage(t, "setup/renewal")+cleared, fmt.Sprintf(`fencekv access reset-admin --data %[2]s
+	followText(t, page.Section(readPage(t, "setup/access"), "Renew a secret")+cleared, fmt.Sprintf(`fencekv access reset-admin --data %[2]s
 export FENCEKV_ADDR=%[1]s FENCEKV_AUTH_TOKEN=$(cat %[2]s/admin.secret)
 `, n.URL, n.Data()))
 }

@@ -27,7 +27,7 @@ const clientSecret = "only+the~nodes/know"
 // staff has the groups of each user.
 var staff = map[string][]string{"kim": {"/sre"}, "lee": {"/web"}, "max": nil}
 
-// office is a cluster behind a proxy, which is set up as docs/setup/sign-on.md says.
+// office is a cluster behind a proxy, which is set up as docs/setup/login.md says.
 type office struct {
 	t           *testing.T
 	cluster     *harness.Cluster
@@ -64,7 +64,7 @@ func newOffice(t *testing.T) *office {
 	t.Cleanup(proxy.Close)
 	address := strings.Replace(proxy.URL, "127.0.0.1", "localhost", 1) // another site than the provider
 	o.console = address + "/ui/"
-	o.guide = strings.NewReplacer("https://kv.example", address, "/etc/fencekv/client-secrets", o.secretsFile).Replace(readFile(t, "docs/setup/sign-on.md"))
+	o.guide = strings.NewReplacer("https://kv.example", address, "/etc/fencekv/client-secrets", o.secretsFile).Replace(readFile(t, "docs/setup/login.md"))
 	if pin := counterparts.Chosen(t, "keycloak"); pin != nil || *runningKeycloak != "" {
 		o.issuer = newRealm(t, pin, page.Code(o.guide, "json")[0])
 	} else {
@@ -75,7 +75,7 @@ func newOffice(t *testing.T) *office {
 		}
 	}
 	o.guide = strings.ReplaceAll(o.guide, "https://id.example/realms/corp", o.issuer)
-	setup := strings.Join(o.commands("Set it up"), "")
+	setup := strings.Join(o.commands("Single sign-on"), "")
 	if strings.Contains(setup, "https://") || strings.Contains(setup, "/etc/") {
 		t.Fatal("the guide names another server or file")
 	}
