@@ -81,13 +81,13 @@ openapi: ## checks the OpenAPI description, generates a client from it, and runs
 	$(GO) run github.com/getkin/kin-openapi/cmd/validate@v0.153.0 httpapi/openapi/openapi.yaml
 	$(GO) test ./test/system -run GeneratedClient -count=1 -args -generate
 
-telegraf: $(if $(TELEGRAF),,bin/telegraf) ## docs/tools/telegraf.md with the real tool, which it builds unless TELEGRAF is a path
+telegraf: $(if $(TELEGRAF),,bin/telegraf) ## examples/tools/telegraf.md with the real tool, which it builds unless TELEGRAF is a path
 	$(GO) test ./test/system -run ToolPages/telegraf -count=1 -v -args -telegraf '$(abspath $(or $(TELEGRAF),bin/telegraf))'
 
-otelcol: $(if $(OTELCOL),,bin/otelcol) ## docs/tools/opentelemetry.md with the real tool, which it builds unless OTELCOL is a path
+otelcol: $(if $(OTELCOL),,bin/otelcol) ## examples/tools/opentelemetry.md with the real tool, which it builds unless OTELCOL is a path
 	$(GO) test ./test/system -run ToolPages/otelcol -count=1 -v -args -otelcol '$(abspath $(or $(OTELCOL),bin/otelcol))'
 
-traefik: ## docs/tools/traefik.md with the real tool at TRAEFIK
+traefik: ## examples/tools/traefik.md with the real tool at TRAEFIK
 	$(GO) test ./test/system -run ToolPages/traefik -count=1 -v -args -traefik '$(abspath $(or $(TRAEFIK),$(error Pass TRAEFIK=/path/to/traefik)))'
 
 bin/telegraf:

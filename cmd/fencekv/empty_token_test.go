@@ -46,7 +46,7 @@ func TestShownScriptsFailWithoutToken(t *testing.T) {
 		t.Skip("needs jq")
 	}
 	scripts := slices.DeleteFunc(shownScripts(t), func(s shownScript) bool { return !needsToken(s.text) })
-	for _, source := range []string{"fencekv put", "docs/reference/http.md", "docs/ten-minutes/workers.md", "examples/publish/publish.sh"} {
+	for _, source := range []string{"fencekv put", "docs/reference/http.md", "examples/task-queue/README.md", "examples/publish/publish.sh"} {
 		if !slices.ContainsFunc(scripts, func(s shownScript) bool { return s.source == source }) {
 			t.Errorf("found no script in %s", source)
 		}

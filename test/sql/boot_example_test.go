@@ -36,7 +36,7 @@ func TestBootGuideQuotesExample(t *testing.T) {
 }
 
 // If this fails, a reader of the guide gets two invoices with one number, or can't start during an outage.
-func TestBootExample(t *testing.T) { tryShop(t, bootGuide(t), "") }
+func TestBootExample(t *testing.T) { tryShop(t, bootFile(t, "../../"+bootExample+"/README.md"), "") }
 
 // If this fails, an application's tests need a cluster. Maven has run them during the build.
 func TestBootExampleTests(t *testing.T) {

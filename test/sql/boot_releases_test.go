@@ -18,7 +18,7 @@ func TestBootReleasedExample(t *testing.T) {
 	source, commit := t.TempDir(), compat.Last().Commit
 	runGit(t, "archive", "--output", source+"/example.tar", commit, bootExample)
 	check(t, exec.Command("tar", "-C", source, "-xf", source+"/example.tar").Run())
-	tryShop(t, runGit(t, "show", commit+":docs/develop/spring-boot.md"), source)
+	tryShop(t, runGit(t, "show", commit+":docs/develop/spring-boot.md", commit+":"+bootExample+"/README.md"), source)
 }
 
 func runGit(t *testing.T, args ...string) string {

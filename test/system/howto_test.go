@@ -5,6 +5,7 @@ package system
 import (
 	"os"
 	"os/exec"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -14,14 +15,15 @@ import (
 
 // If TestHowTo fails, a recipe that people copy does not work, or lets a late worker through.
 func TestHowTo(t *testing.T) {
-	for name, tools := range map[string][]string{
-		"cron": nil, "task-queue": {"jq"}, "leader-election": nil,
+	for file, tools := range map[string][]string{
+		"how-to/cron": nil, examples + "task-queue/README": {"jq"}, examples + "elected/README": nil,
 	} {
+		name := path.Base(strings.TrimSuffix(file, "/README"))
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			needTools(t, tools...)
 			// The test may run at midnight, which matters only without --at.
-			text := strings.NewReplacer("--once-per 1d --at", "--once-per 1d --at", "--once-per 1d", "--once-per 366d").Replace(readPage(t, "how-to/"+name))
+			text := strings.NewReplacer("--once-per 1d --at", "--once-per 1d --at", "--once-per 1d", "--once-per 366d").Replace(readPage(t, file))
 			followText(t, text+deaths[name], saveSlowScript)
 		})
 	}
@@ -93,7 +95,7 @@ working
 $ kill -9 %%
 …
 `) + "```sh\nsh worker.sh jq '.n * 2' 2>d.log\nfencekv get done/5\n```\n```\n10\n```\n",
-	"leader-election": consoleBlock(`
+	"elected": consoleBlock(`
 # Terminal B
 <Ctrl-Z>
 $ kill -9 %%

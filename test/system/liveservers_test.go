@@ -104,7 +104,7 @@ func startSite(t *testing.T) *site {
 	p := harness.StartProduction(t)
 	s := &site{T: t, cluster: p, dir: p.Operator.Home}
 	s.address = s.freeAddress()
-	s.page = strings.ReplaceAll(readPage(t, "how-to/live-servers"), "127.0.0.1:8000", s.address)
+	s.page = strings.ReplaceAll(readPage(t, examples+"live-servers/README"), "127.0.0.1:8000", s.address)
 	s.cluster.Operator.Write("haproxy.tmpl", s.fromPage("(?s)```text\n(.*?)```"))
 	s.start("render", s.fromPage(`(fencekv render (?:.*\\\n)*.*)`))
 	harness.Await(t, "render has made the file", func() bool {

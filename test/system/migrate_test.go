@@ -15,12 +15,12 @@ import (
 func TestMigrate(t *testing.T) {
 	t.Run("consul", func(t *testing.T) {
 		t.Parallel()
-		followPage(t, "migrate/consul", "")
+		followPage(t, examples+"migrate/consul", "")
 	})
 	t.Run("etcd", func(t *testing.T) {
 		t.Parallel()
 		const sale = "etcdctl lock /locks/shop -- fencekv lock shop/ -- sh sell.sh echo 1\n"
-		followText(t, editedPage(t, "migrate/etcd",
+		followText(t, editedPage(t, examples+"migrate/etcd",
 			sale, oldEtcdWorker+sale+"wait $!\n",
 			"8 left", "7 left", // the old worker has sold one, too
 			"```sh\nfencekv lock shop/ -- sh move.sh\n```", consoleBlock(frozenEtcdWorker),
@@ -36,7 +36,7 @@ func TestMigrate(t *testing.T) {
 		t.Cleanup(redis.Stop)
 		script := page.Code(readPage(t, "develop/other-stores"), "lua")[0]
 		const sale = "fencekv lock stock -- sh sell.sh echo 1\n"
-		text := editedPage(t, "migrate/redlock", sale, oldRedlockWorker+"sh oldlock.sh "+sale+"wait $!\n")
+		text := editedPage(t, examples+"migrate/redlock", sale, oldRedlockWorker+"sh oldlock.sh "+sale+"wait $!\n")
 		followText(t, text+consoleBlock(frozenRedlockWorker),
 			saveSlowScript+fmt.Sprintf("export REDIS=%s\ncat >fenced.lua <<'END'\n%sEND\n", redis.Address, script))
 	})

@@ -14,5 +14,5 @@ func TestGeneratedClient(t *testing.T) {
 	if !*generate {
 		t.Skip("it takes long to build the generator. Run make suite NAME=openapi")
 	}
-	followPage(t, "develop/openapi", "export GOWORK=off\n") // the client must need nothing from this tree
+	followPage(t, examples+"openapi/README", "export GOWORK=off\n") // the client must need nothing from this tree
 }

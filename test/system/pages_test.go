@@ -93,6 +93,9 @@ func shows(page, output string, mask func(string) string) bool {
 	return regexp.MustCompile("^" + strings.Join(parts, ".*") + "$").MatchString(strings.TrimSpace(mask(output)))
 }
 
+// examples begins the name of a page that is in the folder examples.
+const examples = "../examples/"
+
 func readPage(t *testing.T, name string) string {
 	text, err := os.ReadFile("../../docs/" + name + ".md")
 	if err != nil {

@@ -38,7 +38,7 @@ var urlTools = []urlTool{
 	{"otelcol", "opentelemetry", flag.String("otelcol", "", "path of the OpenTelemetry Collector"), (*toolRun).forwardedRegion},
 }
 
-// If this fails, a tool that is set up as in docs/tools gets no configuration, or misses a change.
+// If this fails, a tool that is set up as in examples/tools gets no configuration, or misses a change.
 // Each page stores a configuration with the region north, and changes that to south.
 func TestToolPages(t *testing.T) {
 	needTools(t, "curl") // the replays use it
@@ -113,7 +113,7 @@ func newToolRun(t *testing.T, tool urlTool, protected bool) *toolRun {
 		"127.0.0.1:8080", backend.Listener.Addr().String(), "127.0.0.1:9100", backend.Listener.Addr().String(),
 		"127.0.0.1:9090", free[0], "127.0.0.1:8000", free[0], "127.0.0.1:4318", free[0],
 		"refresh_interval: 15s", "refresh_interval: 2s",
-	).Replace(readPage(t, "tools/"+tool.page))
+	).Replace(readPage(t, examples+"tools/"+tool.page))
 	return r
 }
 

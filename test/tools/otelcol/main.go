@@ -1,5 +1,5 @@
 // Command otelcol is an OpenTelemetry Collector with only the components that
-// docs/tools/opentelemetry.md uses. Every distribution of the Collector is put together like this.
+// examples/tools/opentelemetry.md uses. Every distribution of the Collector is put together like this.
 package main
 
 import (
