@@ -22,7 +22,7 @@ func TestBadChangePage(t *testing.T) {
 		t.Fatal(err)
 	}
 	sh := func(script string) string { return "```sh\n" + script + "\n```\n" }
-	template := page.Blocks(readPage(t, "configure/rollouts"))[0].Text
+	template := page.Blocks(readPage(t, "../examples/nginx/README"))[0].Text
 	setup := fmt.Sprintf(`. "$2/test/system/testdata/shop.sh" "$2" %s %s`, strings.Join(free, " "), harness.Steady)
 	text := readPage(t, "how-to/bad-change")
 	for heading, events := range map[string]string{

@@ -28,7 +28,7 @@ func TestChatPage(t *testing.T) {
 	chat := httptest.NewServer(routes)
 	defer chat.Close()
 
-	followText(t, readPage(t, "how-to/chat")+"```sh"+`
+	followText(t, readPage(t, "../examples/chat/README")+"```sh"+`
 await() { until [ "$(cat sent)" = "$1" ]; do kill -0 $!; sleep 0.05; done; }
 await "$(fencekv put cfg/live/a up --ttl 1h -o json | jq .revision)"
 kill $!

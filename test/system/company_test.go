@@ -115,10 +115,10 @@ func TestCompany(t *testing.T) {
 	t.Parallel()
 	needTools(t, "jq", "openssl", "python3", "node")
 	c := startCompany(t)
-	environments := readPage(t, "how-to/environments")
+	environments := between(t, readPage(t, "how-to/your-service"), companyHeading, releasesHeading)
 	secrets := editedPage(t, "how-to/secrets", "read -rs password", "read -rs password <<<'"+typedPassword+"'")
 
-	setup := page.Steps(strings.Join(page.Code(page.Section(environments, "Set it up"), "console"), ""))
+	setup := page.Steps(strings.Join(page.Code(page.Section(environments, companyHeading), "console"), ""))
 	if len(setup) != 9 {
 		t.Errorf("the setup has %d commands, and the example's README promises nine", len(setup))
 	}

@@ -26,14 +26,14 @@ type guide struct {
 }
 
 var guides = map[string]guide{
-	"operate/backup":          {tools: []string{"age"}, edits: []string{"restore store.fksnap.age", "restore store.fksnap.age --yes"}},
-	"develop/client":          {hasGo: true, edits: []string{"/path/to/checkout", `"$checkout"`}},
-	"configure/configuration": {tools: []string{"curl"}},
-	"develop/effects":         {hasGo: true},
-	"reference/http":          {tools: []string{"curl", "jq"}},
-	"develop/lock":            {},
-	"develop/publish":         {hasGo: true, edits: []string{"-p /tmp/", "-p ", "file:///tmp/", "file://$PWD/"}},
-	"operate/recover":         {edits: []string{"NAME --data DIR", "n1 --data n1"}},
+	"operate/backup":     {tools: []string{"age"}, edits: []string{"restore store.fksnap.age", "restore store.fksnap.age --yes"}},
+	"develop/client":     {hasGo: true, edits: []string{"/path/to/checkout", `"$checkout"`}},
+	"reference/rollouts": {tools: []string{"curl"}},
+	"develop/effects":    {hasGo: true},
+	"reference/http":     {tools: []string{"curl", "jq"}},
+	"develop/lock":       {},
+	"develop/publish":    {hasGo: true, edits: []string{"-p /tmp/", "-p ", "file:///tmp/", "file://$PWD/"}},
+	"operate/recover":    {edits: []string{"NAME --data DIR", "n1 --data n1"}},
 	"configure/exec-render": {
 		tools: []string{"curl", "nginx", "pgrep"},
 		edits: []string{

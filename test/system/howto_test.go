@@ -33,7 +33,7 @@ func TestHowTo(t *testing.T) {
 func TestRolloutsPage(t *testing.T) {
 	t.Parallel()
 	needTools(t, "nginx", "curl")
-	followText(t, readPage(t, "configure/rollouts")+consoleBlock(`
+	followText(t, readPage(t, "../examples/nginx/README")+consoleBlock(`
 $ echo 'timeout: 20s' >shop.yaml
 $ fencekv diff shop.target.yaml --out plan
 …

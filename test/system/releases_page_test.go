@@ -46,7 +46,8 @@ const stopService = `$ rm release; kill $(cat pid); wait
 func TestReleasesPage(t *testing.T) {
 	t.Parallel()
 	const retire = "## Retire a service\n"
-	text := editedPage(t, "how-to/releases", retire, consoleBlock(deployInBake+renameKey+stopService)+retire)
+	text := editedPage(t, "how-to/your-service", retire, consoleBlock(deployInBake+renameKey+stopService)+retire)
+	text = between(t, text, releasesHeading, "")
 	followText(t, guideFile(t, "releases.md")+text+consoleBlock(`
 $ fencekv export cfg/prod/ --typed
 worker:

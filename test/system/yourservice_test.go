@@ -11,6 +11,25 @@ import (
 	"testing"
 )
 
+// These headings begin the later parts of docs/how-to/your-service.md, which have their own tests.
+const (
+	companyHeading  = "Environments and promotion"
+	releasesHeading = "Ship settings with the code"
+)
+
+// between returns a page from one heading of the second level to another, or with "" to its end.
+func between(t *testing.T, text, first, next string) string {
+	t.Helper()
+	start, end := strings.Index(text, "\n## "+first+"\n"), len(text)
+	if next != "" {
+		end = strings.Index(text, "\n## "+next+"\n")
+	}
+	if start < 0 || end < start {
+		t.Fatalf("the page has no part from %q to %q", first, next)
+	}
+	return text[start:end]
+}
+
 // saveService creates the reader's service and its tests.
 const saveService = `
 printf '#!/bin/sh\n%s\n' 'test "$DB_POOL" -gt 0 && echo $DB_POOL $DB_HOST >running && exec sleep 600' >web
@@ -44,6 +63,7 @@ func TestYourService(t *testing.T) {
 		"http://localhost:8080", endpoint.URL,
 		"source: web.yaml\n", "source: web.yaml\nbake: 0s\n",
 		"--watch", "--watch --wait 0s --healthy-after 2s")
+	text = between(t, text, "Three files", companyHeading)
 	if commands := regexp.MustCompile(`(?m)^(\$ )?fencekv .*`).FindAllString(text, -1); len(commands) != 8 {
 		t.Errorf("the page promises eight commands, and has these:\n%s", strings.Join(commands, "\n"))
 	}

@@ -27,7 +27,7 @@ func TestBadChangePage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sh("cat >nginx.tmpl <<'END'\n" + page.Blocks(readGuide(t, "configure/rollouts"))[0].Text + "END")
+	sh("cat >nginx.tmpl <<'END'\n" + page.Blocks(readGuide(t, "../examples/nginx/README"))[0].Text + "END")
 	sh(fmt.Sprintf(`. "$TREE/test/system/testdata/shop.sh" "$TREE" %s %s`, strings.Join(free, " "), harness.Steady))
 	sh(page.Code(guide, "sh")[0])
 	p := open(t, "http://"+free[0]+"/ui/")
