@@ -236,7 +236,9 @@ func (l *LiveConfig[T]) receive(a *configAnswer) {
 		l.good = document
 		l.refusal = configRefusal{}
 	default:
-		if isNew { // a rollout must not miss the refusal
+		if a.SkipTrying {
+			l.reporter.endQuiet()
+		} else if isNew { // a rollout must not miss the refusal
 			l.reporter.trying(tree)
 		}
 		l.refusal = l.use(document)

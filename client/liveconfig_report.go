@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -14,6 +15,13 @@ func (r *Reporter) forgetRevisions() {
 	defer r.mu.Unlock()
 	r.stopDelay()
 	r.said, r.newest = statement{}, wire.ConsumerReport{}
+}
+
+// endQuiet lets the next report go at once, although it may only raise the revision.
+func (r *Reporter) endQuiet() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.quietUntil = time.Time{}
 }
 
 // hide keeps the values of a document out of later reasons, although no report was about them.

@@ -14,10 +14,15 @@ import (
 // reportChecked stores the report of a consumer with a health check, about the keys of a response.
 func (s layerSite) reportChecked(name, state string, got, passed wire.Config) {
 	s.t.Helper()
-	value, _ := json.Marshal(wire.ConsumerReport{
+	s.report(name, wire.ConsumerReport{
 		Name: name, Prefixes: []string{"app/base/", "app/web/"}, State: state, Stages: true, HasCheck: true,
 		Revision: got.Revision, Held: got.Held, Running: passed.Revision, RunningHeld: passed.Held,
 	})
+}
+
+func (s layerSite) report(name string, r wire.ConsumerReport) {
+	s.t.Helper()
+	value, _ := json.Marshal(r)
 	body := fmt.Sprintf(`{"holder":%q,"ttlMs":600000,"replace":true,"contentType":"application/json","value":%q}`, name, value)
 	a := s.do("POST", "/v1/acquire/"+webReports+name, body)
 	equal(s.t, "the report is stored: "+a.body, 2, a.status/100)

@@ -265,3 +265,45 @@ func TestLayersAuditEachReader(t *testing.T) {
 		c.LogRead = func(line []byte) { logged = append(logged, string(regexp.MustCompile(`\[".*?\]`).Find(line))) }
 	})
 }
+
+// If this fails, each change costs a fleet twice the writes, or a rollout can't tell whom its change has killed.
+func TestWhoSkipsTrying(t *testing.T) {
+	record := func(phase string) string {
+		return string((&records.Record{StoredPhase: phase, Revision: 1}).Encode())
+	}
+	put := func(s layerSite) { s.commit("web/rps=3") }
+	rollOut := func(prefix, phase string) func(layerSite) {
+		return func(s layerSite) {
+			s.transact("app/web/rps=3", rollouts.RecordKey(prefix)+"="+record(phase)).is(200, wire.Applied)
+		}
+	}
+	healthy := wire.ConsumerReport{State: wire.ConsumerHealthy}
+	for name, c := range map[string]struct {
+		said   wire.ConsumerReport
+		change func(layerSite)
+		skips  bool
+	}{
+		"a plain write":            {healthy, put, true},
+		"a finished rollout":       {healthy, rollOut("app/web/", wire.PhaseDone), true},
+		"another's rollout":        {healthy, rollOut("app/api/", wire.PhaseRolling), true},
+		"a rollout without stages": {healthy, rollOut("app/base/", wire.PhaseRolling), false},
+		"a rollout above":          {healthy, rollOut("app/", wire.PhaseBaking), false},
+		"a rollout inside":         {healthy, rollOut("app/web/db/", wire.PhaseRolling), false},
+		"a first part":             {healthy, func(s layerSite) { s.commit("base/pool=2", "Change-Id: a") }, false},
+		"a part that deletes":      {healthy, func(s layerSite) { s.commit("-base/pool", "Change-Id: a") }, false},
+		"no report":                {wire.ConsumerReport{}, put, false},
+		"a refusal":                {wire.ConsumerReport{State: wire.ConsumerRefused}, put, false},
+		"a health check":           {wire.ConsumerReport{State: wire.ConsumerHealthy, HasCheck: true}, put, false},
+	} {
+		withLayers(t, func(t *testing.T, s layerSite) {
+			s.commit("base/earlier=1", "Change-Id: earlier")
+			c.said.Prefixes, c.said.Stages = []string{"app/base/", "app/web/"}, true
+			c.said.Revision = s.config(asOther).Revision
+			if c.said.State != "" {
+				s.report("other", c.said)
+			}
+			c.change(s)
+			equal(t, name, c.skips, s.config(asOther).SkipTrying)
+		})
+	}
+}

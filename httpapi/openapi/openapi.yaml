@@ -4232,6 +4232,9 @@ components:
         canary:
           type: boolean
           description: The layers have a change that is still held back from others. Don't cache the document.
+        skipTrying:
+          type: boolean
+          description: Nothing depends on the report `trying`. Use the document at once, and report only the result.
 
     Admission:
       description: Turns the keys that a consumer has read into those that it may use.

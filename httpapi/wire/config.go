@@ -20,4 +20,7 @@ type Config struct {
 	// Canary says that the layers have a change which stages still hold back from others. Don't cache the
 	// document then, because a process that starts from the cache is not admitted.
 	Canary bool `json:"canary,omitempty"`
+	// SkipTrying says that nothing depends on the report ConsumerTrying. The consumer may use the document at once,
+	// and report only the result.
+	SkipTrying bool `json:"skipTrying,omitempty"`
 }

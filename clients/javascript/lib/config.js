@@ -142,7 +142,7 @@ export class Config {
     if (identity !== this.#current?.identity) {
       // A refused document is tried again, but a rollout must not miss the refusal.
       const isNew = identity !== this.#refused?.identity;
-      if (isNew) await this.#report("trying", offer);
+      if (isNew && !offer.skipTrying) await this.#report("trying", offer);
       let accepted;
       try {
         accepted = await this.#check(offer.text, identity);

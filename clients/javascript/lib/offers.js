@@ -14,6 +14,7 @@ export const OFFER_WAIT_MS = 25_000; // proxies take a longer silence for a fail
  * @property {number} revision
  * @property {number[]} held
  * @property {boolean} canary stages still hold it back from others
+ * @property {boolean} skipTrying nothing depends on that report
  * @property {string} identity
  * @property {string} text the whole response
  * @property {Error} [flaw]
@@ -86,9 +87,11 @@ export class Offers {
    * @param {any} fields @param {string} text @param {Error} [flaw]
    * @returns {Offer | undefined}
    */
-  #offerOf({ etag, store = "", revision = 0, held = [], canary = false }, text, flaw) {
+  #offerOf(fields, text, flaw) {
+    const { etag, store = "", revision = 0, held = [], canary = false } = fields;
     if (etag && etag === this.#etag) return undefined; // a proxy has dropped If-None-Match
     this.#etag = etag;
-    return { store, revision, held, canary, identity: text && identityOf(text), text, flaw };
+    const identity = text && identityOf(text);
+    return { store, revision, held, canary, skipTrying: !!fields.skipTrying, identity, text, flaw };
   }
 }

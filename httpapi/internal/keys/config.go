@@ -47,15 +47,17 @@ type configQuery struct {
 
 // configView is what a caller would get from one state, without the values.
 type configView struct {
-	state    *fsm.State
-	verdict  canaryVerdict
-	contents checksum // names the document
-	tag      uint64   // the ETag
-	held     []uint64
-	canary   bool
-	size     treeMeasure
-	failure  *problem.Problem // why there is no document
-	watched  []string         // only a write under these prefixes can change the view
+	state      *fsm.State
+	verdict    canaryVerdict
+	contents   checksum // names the document
+	tag        uint64   // the ETag
+	held       []uint64
+	canary     bool
+	inRollout  bool
+	newestPart uint64
+	size       treeMeasure
+	failure    *problem.Problem // why there is no document
+	watched    []string         // only a write under these prefixes can change the view
 }
 
 // Get returns the document that a consumer may run now. With ?wait it first waits for news.
@@ -163,6 +165,7 @@ func (s *Configs) viewOf(c *call.Call, state *fsm.State, q *configQuery) (*confi
 			stored = append(stored, layer.stored)
 			v.canary = v.canary || len(standing.DependsOn) > 0 && s.isAhead(ctx, state, prefix, q.consumer, standing)
 		}
+		v.inRollout, v.newestPart = v.inRollout || standing.IsInRollout, max(v.newestPart, layer.newestPart)
 		v.held = append(v.held, layer.held...)
 		v.watched = append(v.watched, standing.DependsOn...)
 		v.size.keys += layer.keys
@@ -214,7 +217,8 @@ func (s *Configs) send(w http.ResponseWriter, c *call.Call, q *configQuery, v *c
 	}
 	defer release()
 	c.AnswerHeaders.Set(w.Header(), call.HeaderETag, etag)
-	merged.send(w, c, wire.Config{ETag: etag, Store: store, Revision: revision, Held: v.held, Canary: v.canary})
+	skipsTrying := !v.inRollout && rollouts.MaySkipTrying(v.state, q.consumer, v.newestPart)
+	merged.send(w, c, wire.Config{ETag: etag, Store: store, Revision: revision, Held: v.held, Canary: v.canary, SkipTrying: skipsTrying})
 	return nil
 }
 

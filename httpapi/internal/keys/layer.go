@@ -55,6 +55,7 @@ type layerSummary struct {
 	keys, bytes int
 	held        []uint64
 	stored      storedKeys
+	newestPart  uint64 // see rollouts.MaySkipTrying
 }
 
 // storedKeys changes with each write or delete after which rollouts expect a new report, even if the consumer
@@ -76,6 +77,9 @@ func summarizeLayer(state *fsm.State, prefix, consumer string, hold *canaries.Ho
 	for e := range history.ScanEntries(state, prefix) {
 		if !e.Now.Deleted {
 			s.stored = storedKeys{s.stored.count + 1, max(s.stored.newest, e.Now.Revision)}
+		}
+		if e.Now.PartOf != 0 {
+			s.newestPart = max(s.newestPart, e.Now.Revision)
 		}
 		v := layer.valueOf(e)
 		if v == nil {

@@ -64,12 +64,15 @@ type Standing struct {
 	Excluded []string
 	// DependsOn has the keys outside the prefix whose next write may change that.
 	DependsOn []string
+	// IsInRollout says that a rollout around the prefix is unfinished, with or without stages.
+	IsInRollout bool
 }
 
 // StandingOf returns the standing of a consumer, which is as in Admit.
 func StandingOf(s *fsm.State, layer, consumer string) (standing Standing) {
 	for prefix := range recordedAround(s, layer) {
 		r := readStored(s, prefix)
+		standing.IsInRollout = standing.IsInRollout || r != nil && IsUnfinished(r.Phase)
 		if !r.holdsBack() {
 			continue
 		}
@@ -82,6 +85,20 @@ func StandingOf(s *fsm.State, layer, consumer string) (standing Standing) {
 		standing.DependsOn = append(standing.DependsOn, consumer)
 	}
 	return standing
+}
+
+// MaySkipTrying reports whether a consumer whose layers are in no rollout can use new keys without reporting that first.
+// newestPart is the revision of their last write that is a part of a change. Its rollout begins only with the last part.
+//
+// With a health check, "trying" lasts until the first pass, and the rule of canaries needs it. After a refusal, it tells
+// a crash with the new keys from the old failure.
+func MaySkipTrying(s *fsm.State, consumer string, newestPart uint64) bool {
+	e := liveEntry(s, consumer)
+	if e == nil {
+		return false
+	}
+	r, ok := readReport(s, e)
+	return ok && r.State == wire.ConsumerHealthy && !r.HasCheck && r.Revision >= newestPart
 }
 
 // liveEntry returns nil unless the key exists.

@@ -33,6 +33,7 @@ const (
 
 	leaderless  // all requests but those for the status get no_leader
 	changed     // the configuration changes at fromMs
+	routine     // the same, and the node says skipTrying
 	slowHealthy // each report that says healthy takes slowMs
 	lostHealthy // it gets no response
 	overloaded  // puts, updates and renewals get 503
@@ -151,31 +152,34 @@ func (c *playedCluster) has(kind faultKind, x exchange) bool {
 
 // playedConfig is the configuration at one time.
 type playedConfig struct {
-	number   int // 1 at first, and one more after each write
-	document string
+	number    int // 1 at first, and one more after each write
+	document  string
+	isRoutine bool
 }
 
 func (p playedConfig) etag() string { return fmt.Sprintf(`"%d"`, p.number) }
 
-func (k faultKind) isWrite() bool { return k == changed || k == touched || k == spoiled }
+func (k faultKind) isWrite() bool {
+	return k == changed || k == routine || k == touched || k == spoiled
+}
 
 // config returns the configuration at a time. A case lists its writes in their order.
 func (c *playedCluster) config(atMs float64) playedConfig {
-	number, changes, extra := 1, 0, ""
+	number, changes, extra, isRoutine := 1, 0, "", false
 	for _, f := range c.faults {
 		if !f.kind.isWrite() || f.fromMs > atMs {
 			continue
 		}
 		number++
-		extra = ""
+		extra, isRoutine = "", f.kind == routine
 		switch f.kind {
-		case changed:
+		case changed, routine:
 			changes++
 		case spoiled:
 			extra = `,"bad":true`
 		}
 	}
-	return playedConfig{number, fmt.Sprintf(`{"a":%d%s}`, changes, extra)}
+	return playedConfig{number, fmt.Sprintf(`{"a":%d%s}`, changes, extra), isRoutine}
 }
 
 // pollTime returns for how long a poll waits for news.
@@ -301,7 +305,7 @@ func (c *playedCluster) playResponse(x exchange, e event, atMs float64) reply {
 	c.served[revision] = config.number
 	text, _ := json.Marshal(wire.Config{ // it can be encoded
 		Document: []byte(config.document), Digest: fmt.Sprintf("digest%x", config.document),
-		ETag: config.etag(), Store: "ours", Revision: revision, Held: []uint64{},
+		ETag: config.etag(), Store: "ours", Revision: revision, Held: []uint64{}, SkipTrying: config.isRoutine,
 	})
 	r.Body = string(text) + "\n"
 	return r

@@ -17,6 +17,14 @@ var reportCases = []loadCase{
 		stored("trying", 8000, 8015), stored("healthy", 8000, 8019),
 	}},
 	{
+		"a change costs one report if the node says so", "follow", 3, 4500,
+		[]fault{{routine, "123", 2000, 2000}, {routine, "123", 2050, 2050}, {changed, "123", 4000, 4000}},
+		[]limit{
+			atMost(2, kinds("put update"), 2000, 4000), stored("healthy", 2000, 2015), stored("healthy", 2050, 2065),
+			stored("trying", 4000, 4015),
+		},
+	},
+	{
 		"a stream of reports delays no renewal", "follow", 3, 12_000,
 		append(changesAt(2000, 3300, 4600, 5900, 7200, 8500, 9800), fault{busy, "123", 1000, 12_000}),
 		[]limit{

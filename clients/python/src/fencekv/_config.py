@@ -283,7 +283,8 @@ class _Follower:
         if offer.flaw:
             return self._refuse(offer, offer.flaw, offer.flaw.problem.get("detail", ""))
         if not self._current or offer.digest != self._current.digest:
-            if offer.digest != self._refused[0]:  # a rollout must not miss the refusal
+            # A refused document is tried again, but a rollout must not miss the refusal.
+            if offer.digest != self._refused[0] and not offer.skips_trying:
                 self._report("trying", offer)
             try:
                 value = self._check(offer.response)

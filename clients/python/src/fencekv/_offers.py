@@ -24,6 +24,7 @@ class Offer(NamedTuple):
     revision: int
     held: list[int]
     canary: bool  # stages still hold it back from others
+    skips_trying: bool  # nothing depends on that report
     digest: str
     response: bytes
     flaw: RefusedError | None
@@ -101,6 +102,7 @@ class Offers:
             revision=fields.get("revision", 0),
             held=fields.get("held", []),
             canary=fields.get("canary", False),
+            skips_trying=fields.get("skipTrying", False),
             digest="" if flaw else digest_of(text),
             response=text,
             flaw=flaw,

@@ -110,8 +110,8 @@ final class ConfigSource {
     }
     trouble.clear();
     var position = new Position(body.text("store"), body.number("revision"));
-    return Optional.of(new Answer(
-        body.text("etag"), position, body.list("held"), body.is("canary"), document, null));
+    return Optional.of(new Answer(body.text("etag"), position, body.list("held"),
+        body.is("canary"), body.is("skipTrying"), document, null));
   }
 
   /** A refusal with an ETag is about the configuration itself, such as an empty layer. */
@@ -129,11 +129,11 @@ final class ConfigSource {
     trouble.clear();
     var position = new Position(refusal.fact("store").orElse(""),
         refusal.fact("revision").map(Long::parseLong).orElse(0L));
-    return Optional.of(
-        new Answer(refusal.fact("etag").orElseThrow(), position, held, false, null, refusal));
+    String etag = refusal.fact("etag").orElseThrow();
+    return Optional.of(new Answer(etag, position, held, false, false, null, refusal));
   }
 
   /** Has either a document or a verdict. A canary's document is still held back from others. */
-  record Answer(String etag, Position position, List<?> held, boolean canary,
+  record Answer(String etag, Position position, List<?> held, boolean canary, boolean skipTrying,
       ConfigDocument document, RefusedException verdict) {}
 }

@@ -330,7 +330,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
 
   private void tryNewest() {
     boolean isNew = !isRefused(newest.document());
-    if (isNew) { // a rollout must not miss the refusal
+    if (isNew && !newest.skipTrying()) { // a rollout must not miss the refusal
       reporter.send("trying", newest, "");
     }
     List<Object> results = null;
