@@ -1,4 +1,4 @@
-# docs/develop/openapi.md says how to generate a client from this file. Generators can ignore its extensions:
+# examples/openapi/README.md says how to generate a client from this file. Generators can ignore its extensions:
 #
 # - x-codes lists an operation's error codes, apart from the shared ones in ReadProblem and
 #   WriteProblem.

@@ -12,7 +12,7 @@ const (
 	HeaderReason         = "Change-Reason"   // kept in the history, at most 256 bytes
 	HeaderChangeID       = "Change-Id"       // the same for all transactions and batches that are parts of one change
 	HeaderContentMD5     = "Content-MD5"     // of a Terraform state or lock document, in base64
-	HeaderPrefer         = "Prefer"          // "respond-async, wait=5" on an acquire, "heartbeat=10" on slow changes; see docs/setup/proxies.md
+	HeaderPrefer         = "Prefer"          // "respond-async, wait=5" on an acquire, "heartbeat=10" on slow changes; see docs/reference/serve.md#behind-a-proxy
 	HeaderLastEventID    = "Last-Event-Id"   // revision up to which a watcher has all changes
 )
 

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -62,7 +63,10 @@ func findExamples(t *testing.T, source string) (all []string) {
 		check(t, err)
 		all = append(all, found...)
 	}
-	return all
+	return slices.DeleteFunc(all, func(example string) bool { // the tests of the manual run recipes
+		files, _ := os.ReadDir(filepath.Join(source, example)) // a file has none
+		return len(files) > 0 && !slices.ContainsFunc(files, func(f fs.DirEntry) bool { return filepath.Ext(f.Name()) != ".md" })
+	})
 }
 
 // copyExample returns a module with an example. Its workspace has this build's modules.

@@ -45,7 +45,7 @@ func resources(t *testing.T) []resource {
 			files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", n.Pid()))
 			return len(slices.DeleteFunc(files, isSegment))
 		}},
-		{"other disk space, MiB", 160, func(n *harness.Node, _ rawclient.Client) int { // up to the 200 MB of docs/setup/sizing.md
+		{"other disk space, MiB", 160, func(n *harness.Node, _ rawclient.Client) int { // up to the 200 MB of docs/setup/production.md#sizing
 			return (diskUsage(n.Data()) - contents(n)) >> 20
 		}},
 	}

@@ -56,7 +56,7 @@ and neither do disabled ones.
 ` + help.Details + `
 Issuers are optional, and may have maxTtlMs and the text of their ca or keys.
 Those in the file get exactly its mappings. If it has issuers, --prune removes
-the others. See docs/setup/people.md for an issuer with groups.`,
+the others. See docs/setup/login.md for an issuer with groups.`,
 		Example:           "  fencekv access apply access.yaml --dry-run",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteFiles),

@@ -32,7 +32,7 @@ for a minute, then on a quarter, then on all, and undoes it if one fails. It
 refuses to revert a hotfix, and refuses a file that looks broken.
 
 TARGET is a YAML file that names the files, their prefix and the rollout. It
-deletes the keys that the files lack, see docs/configure/targets.md. With FILE
+deletes the keys that the files lack, see docs/configure/files.md. With FILE
 and PREFIX/ instead, apply deletes keys only with --prune.
 
 PLAN is a file from fencekv diff --out. apply makes exactly its changes, or
@@ -50,8 +50,8 @@ FILE can also be the output of consul kv export, or of etcdctl get --prefix -w
 json. Its keys must be under PREFIX/ unless you give --from, and Consul's flags
 are left out. --in-parts reads an export of any size.
 
-See docs/configure/files.md for formats and types, docs/reference/trees.md for
-large changes, copies and excluded keys, and docs/develop/lock.md for --run.`,
+See docs/configure/files.md for formats, types, large changes, copies and
+excluded keys, and docs/develop/lock.md for --run.`,
 		Example:           "  fencekv apply prod.target.yaml\n  fencekv apply web.yaml app/web/ --reason 'raise the limits'\n  fencekv apply --from-prefix app/staging/ app/prod/ --exclude db/\n  fencekv apply web.plan\n  etcdctl get --prefix /app/ -w json >app.json && fencekv apply app.json app/",
 		Args:              in.checkArgs,
 		ValidArgsFunction: cli.ByPosition(cli.CompleteFiles, cli.CompleteKeys(a)),

@@ -64,7 +64,7 @@ present. fencekv history lists the versions and revisions.
 Passwords are hidden. A saved plan contains the new ones in plain text, but not
 the old ones.
 
-See docs/reference/trees.md for --from-prefix, --override and --exclude.`,
+See docs/configure/files.md for --from-prefix, --override and --exclude.`,
 		Example: `  fencekv diff prod.target.yaml --out prod.plan
   fencekv diff base.yaml app/prod/ --override prod.yaml
   fencekv diff --from-prefix app/staging/@17 app/prod/ --out prod.plan

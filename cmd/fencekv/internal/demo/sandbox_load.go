@@ -76,7 +76,7 @@ func (s *sandbox) load(ctx context.Context, files []loadedFile) error {
 		}
 		if name := findUnparsed(file.path); name != "" {
 			cli.Notef(s.app, "warning: each file in %s is stored as one text, even %s. To get a key for each of its values, "+
-				"load a target with the line files: sections. See docs/configure/targets.md\n", term.Printable(file.path), term.Printable(name))
+				"load a target with the line files: sections. See docs/configure/files.md#targets\n", term.Printable(file.path), term.Printable(name))
 		}
 	}
 	return nil
