@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import sys
+import threading
 import time
 import unittest
 from collections.abc import Callable
@@ -187,6 +189,42 @@ class Asyncio(unittest.IsolatedAsyncioTestCase):
                 if event.revision == written[-1]:
                     await watch.close()
             self.assertEqual((seen, watch.revision), (written, written[-1]))
+
+    async def test_events_share_a_thread(self) -> None:
+        async with self.kv.watch(self.key) as watch:
+            written = [self.other.put(self.key, "small").revision for _ in range(20)]
+            with mock.patch("threading.Thread", wraps=threading.Thread) as thread:
+                seen = [(await watch.__anext__()).revision for _ in written]
+        self.assertEqual(seen, written)
+        self.assertEqual(thread.call_count, 1)
+
+    async def test_watch_reads_ahead_only_a_little(self) -> None:
+        async with self.kv.watch(self.key) as watch:
+            written = [self.other.put(self.key, bytes(250_000)).revision for _ in range(8)]
+            before = set(threading.enumerate())
+            seen = [(await watch.__anext__()).revision]
+            readers = set(threading.enumerate()) - before
+            await until(lambda: not any(reader.is_alive() for reader in readers))
+            self.assertEqual(watch.revision, written[0])
+            seen += [(await watch.__anext__()).revision for _ in written[1:]]
+        self.assertEqual(seen, written)
+
+    async def test_watch_continues_in_a_forked_child(self) -> None:
+        def continue_in_child() -> int:
+            if pid := os.fork():
+                return os.waitpid(pid, 0)[1]
+            try:
+                written = self.other.put(self.key, "2").revision
+                event = asyncio.run(asyncio.wait_for(watch.__anext__(), PATIENCE))
+                os._exit(event.revision != written)
+            finally:
+                os._exit(2)
+
+        async with self.kv.watch(self.key) as watch:
+            self.other.put(self.key, "1")
+            await watch.__anext__()
+            self.assertEqual(await asyncio.to_thread(continue_in_child), 0)
+            self.assertEqual((await watch.__anext__()).changes[0].text, "2")
 
     async def test_async_with_on_the_blocking_client(self) -> None:
         with self.assertRaisesRegex(TypeError, "AsyncClient"):

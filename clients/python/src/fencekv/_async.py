@@ -24,6 +24,7 @@ from ._health import DEFAULT_WITHIN
 from ._health_function import check_arguments, on_running_loop
 from ._jobs import Block, Job, in_new_thread
 from ._lease import Lease
+from ._read_ahead import ReadAhead
 from ._register import Registration
 from ._types import Event, Tree
 from ._watch import Watch
@@ -280,13 +281,12 @@ class AsyncWatch:
         store_id: The store that revision comes from.
     """
 
-    def __init__(self, start: Callable[[], Watch], calls: _Calls) -> None:
+    def __init__(self, start: Callable[..., Watch], calls: _Calls) -> None:
         self.revision = 0
         self.store_id = ""
         self._start = start
         self._calls = calls
-        self._blocking: Watch | None = None
-        self._next: Job[Event | None] | None = None  # outlasts a cancelled wait
+        self._reader: ReadAhead | None = None
         self._waiting = False
         self._closed = False
 
@@ -316,34 +316,30 @@ class AsyncWatch:
         """End the iteration. Another task may call this."""
         self._stop()
 
-    async def _begin(self) -> Watch:
-        if not self._blocking:
-            self._blocking = await self._calls.run(self._start)
-            self.revision, self.store_id = self._blocking.revision, self._blocking.store_id
-        return self._blocking
+    async def _begin(self) -> ReadAhead:
+        if self._reader and self._reader.pid != os.getpid():  # its thread stays with the parent
+            self._start = partial(self._start, after=self.revision, store_id=self.store_id)
+            self._reader = None
+        if not self._reader:
+            watch = await self._calls.run(self._start)
+            self._reader = ReadAhead(watch)
+            self.revision, self.store_id = watch.revision, watch.store_id
+        return self._reader
 
-    async def _read(self, watch: Watch) -> Event | None:
+    async def _read(self, reader: ReadAhead) -> Event | None:
         if self._closed:
             return None
-        job = self._next or Job[Any]().start(lambda: next(watch, None), in_new_thread)
-        self._next = job
-        try:
-            event = await job.result()
-        except Exception:
-            self._advance(watch)
-            raise
-        self._advance(watch)
-        return event
-
-    def _advance(self, watch: Watch) -> None:
-        self._next, self.revision, self.store_id = None, watch.revision, watch.store_id
+        result, self.revision, self.store_id, _ = await reader.take()
+        if isinstance(result, BaseException):
+            raise result
+        return result
 
     def _stop(self) -> None:
         self._closed = True
-        if self._blocking:
-            self._blocking.close()
+        if self._reader:
+            self._reader.watch.close()
 
-    __del__ = _stop  # a cancelled async for leaves a thread that waits for the next event
+    __del__ = _stop  # an async for leaves a thread that waits for the next event
 
 
 class AsyncClient:
