@@ -4,6 +4,7 @@ import { checkField } from "./conditions.js";
 import { invalid } from "./errors.js";
 
 const MAX_UTF8_BYTE = 0xf4;
+const MAX_ARGUMENTS = 4096; // of one call. Far more would overflow the stack
 const HEX_DIGITS = "0123456789abcdef";
 
 // Nodes of older releases name no store.
@@ -43,8 +44,15 @@ export function isPresent(value) {
 }
 
 export function bytesOf({ value, valueBase64 }) {
-  if (valueBase64 !== undefined) return Uint8Array.from(atob(valueBase64), (c) => c.charCodeAt(0));
+  if (valueBase64 !== undefined) return bytesOfLatin1(atob(valueBase64));
   return value === undefined ? undefined : encode(value);
+}
+
+// Uint8Array.from would take ten times as long.
+function bytesOfLatin1(text) {
+  const bytes = new Uint8Array(text.length);
+  for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i);
+  return bytes;
 }
 
 // Bytes are copied, so that a resend is the same request even if the caller reuses them.
@@ -55,7 +63,11 @@ export function encode(value) {
 }
 
 export function latin1(bytes) {
-  return Array.from(bytes, (byte) => String.fromCharCode(byte)).join("");
+  let text = "";
+  for (let at = 0; at < bytes.length; at += MAX_ARGUMENTS) {
+    text += String.fromCharCode.apply(null, bytes.subarray(at, at + MAX_ARGUMENTS));
+  }
+  return text;
 }
 
 export function jsonOf({ bytes }) {

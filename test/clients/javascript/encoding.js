@@ -2,7 +2,7 @@
 // something else than the node has sent.
 
 import assert from "node:assert/strict";
-import { Client } from "fencekv";
+import { bytesOf, Client } from "fencekv";
 import { fails, setUp } from "./driver.js";
 
 const AS_NODE = { "Fencekv-Node": "n1", "Fence-Revision": "0" };
@@ -47,6 +47,16 @@ export default {
         const value = await kv.get(key);
         assert.deepEqual([value.bytes, value.text], [bytes, text === null ? null : start + text]);
       }
+    }
+  },
+
+  async "bytes survive Base64 at any length"() {
+    const { kv, key } = await setUp();
+    for (const length of [1, 4095, 4096, 4097, 250_000]) {
+      const value = Uint8Array.from({ length }, (_, i) => 255 - (i % 257));
+      await kv.txn({ resource: key, ops: [{ op: "put", key, value }] });
+      const { keys } = await kv.list({ prefix: key, values: true });
+      assert.deepEqual([(await kv.get(key)).bytes, bytesOf(keys[0])], [value, value]);
     }
   },
 
