@@ -198,27 +198,12 @@ export class Client {
   }
 
   async *watch(...rest) {
-    const { prefix, after: start, signal, onRetry, ...others } = optionsIn(rest);
-    let after = start;
-    const { storeId = after > 0 ? this.storeId : undefined, ...unknown } = others;
-    checkNoOptions(unknown);
-    const source = { storeId, traffic: others[TRAFFIC] };
-    let failures = 0;
-    while (!signal?.aborted) {
-      try {
-        for await (const event of this.#nodes.events({ prefix, after }, source, signal)) {
-          if (signal?.aborted) return;
-          after = Math.max(after ?? 0, event.revision);
-          failures = 0;
-          yield event;
-        }
-      } catch (error) {
-        if (signal?.aborted) return;
-        if (source.final) throw source.final;
-        if (source.skipped) continue;
-        onRetry?.(error);
+    const options = optionsIn(rest);
+    for await (const events of this.#watchBatches(options)) {
+      for (const event of events) {
+        if (options.signal?.aborted) return;
+        yield event;
       }
-      await sleep(backoff(failures++), signal);
     }
   }
 
@@ -227,7 +212,8 @@ export class Client {
     const { health, healthyWithinMs, ...unknown } = others;
     checkNoOptions(unknown);
     const healthOptions = healthOptionsOf(health, healthyWithinMs);
-    const follower = new Follower(this, { prefix, keepLeased, signal, onRetry });
+    const watch = this.#watchBatches.bind(this);
+    const follower = new Follower(this, watch, { prefix, keepLeased, signal, onRetry });
     if (report === undefined && !healthOptions) {
       yield* follower.trees();
       return;
@@ -339,6 +325,31 @@ export class Client {
       throw invalid(`"${path}" is not a path.\nBegin with a slash. Pass parameters as options.`);
     }
     return jsonOf(await this.#nodes.read({ path, query, signal }));
+  }
+
+  // Yields the events that have arrived together, as an array.
+  async *#watchBatches({ prefix, after: start, signal, onRetry, ...others }) {
+    let after = start;
+    const { storeId = after > 0 ? this.storeId : undefined, ...unknown } = others;
+    checkNoOptions(unknown);
+    const source = { storeId, traffic: others[TRAFFIC] };
+    let failures = 0;
+    while (!signal?.aborted) {
+      try {
+        for await (const events of this.#nodes.events({ prefix, after }, source, signal)) {
+          if (signal?.aborted) return;
+          for (const { revision } of events) after = Math.max(after ?? 0, revision);
+          failures = 0;
+          yield events;
+        }
+      } catch (error) {
+        if (signal?.aborted) return;
+        if (source.final) throw source.final;
+        if (source.skipped) continue;
+        onRetry?.(error);
+      }
+      await sleep(backoff(failures++), signal);
+    }
   }
 
   async #reporter(prefixes, name, health, onError) {

@@ -13,6 +13,7 @@ const MAX_PROBE_GAP_MS = 3000;
 // A break is a restore, another store or a loss of contact. It ends with a list of all keys.
 export class Follower {
   #client;
+  #watch; // yields arrays of events
   #options;
   #keys = new Map();
   #revision = 0;
@@ -22,8 +23,9 @@ export class Follower {
   #heard = new Stopwatch(); // started at the last probe that came in time
   #unconfirmed = new Set(); // leased keys that were not written since the last break began
 
-  constructor(client, options) {
+  constructor(client, watch, options) {
     this.#client = client;
+    this.#watch = watch;
     this.#options = options;
   }
 
@@ -98,10 +100,13 @@ export class Follower {
   async #applyChanges(storeId, signal) {
     const { prefix, onRetry } = this.#options;
     const options = { prefix, after: this.#revision, storeId, signal, onRetry, [TRAFFIC]: PATIENT };
-    for await (const { revision, changes = [] } of this.#client.watch(options)) {
+    for await (const events of this.#watch(options)) {
       if (this.#lostContact()) return;
-      for (const change of changes) this.#apply(change);
-      this.#revision = revision;
+      // Each tree costs a copy of all keys, so the events that have arrived together share one.
+      for (const { revision, changes = [] } of events) {
+        for (const change of changes) this.#apply(change);
+        this.#revision = revision;
+      }
       this.#wake.abort();
     }
   }

@@ -108,6 +108,7 @@ export class Exchange {
   }
 }
 
+// Yields the lines that have arrived together, as an array.
 export async function* linesOf(chunks) {
   const decoder = new TextDecoder();
   let rest = "";
@@ -116,6 +117,6 @@ export async function* linesOf(chunks) {
     lines[0] = rest + lines[0];
     rest = lines.pop() ?? "";
     if (rest.length > MAX_ANSWER) throw new Error("an event is too long");
-    yield* lines.filter(Boolean);
+    if (lines.some(Boolean)) yield lines.filter(Boolean);
   }
 }

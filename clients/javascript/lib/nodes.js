@@ -232,9 +232,9 @@ export class Nodes {
     }
   }
 
-  // Yields the events of one connection, and throws the reason for its end. If no other connection
-  // can succeed, it sets watch.final. The first node that names its store sets watch.storeId, and
-  // other stores then refuse the watch.
+  // Yields arrays with the events of one connection, and throws the reason for its end. If no other
+  // connection can succeed, it sets watch.final. The first node that names its store sets
+  // watch.storeId, and other stores then refuse the watch.
   async *events(query, watch, signal) {
     const { storeId, traffic, state = FIRST_ATTEMPT } = watch;
     const [endpoint = this.#endpoints.current] = this.#endpoints.untried(state.tried);
@@ -254,11 +254,18 @@ export class Nodes {
       for (;;) {
         const { value, done } = await exchange.limit(MAX_SILENCE_MS, lines.next());
         if (done) throw new Error("the connection was closed");
-        const event = JSON.parse(value);
-        if (event.type === "end") throw watchEndError(event);
-        watch.state = undefined;
-        // Other types come from a newer release, so their fields may mean anything.
-        if (event.type === "change" || event.type === "bookmark") yield event;
+        const events = [];
+        try {
+          for (const line of value) {
+            const event = JSON.parse(line);
+            if (event.type === "end") throw watchEndError(event);
+            watch.state = undefined;
+            // Other types come from a newer release, so their fields may mean anything.
+            if (event.type === "change" || event.type === "bookmark") events.push(event);
+          }
+        } finally {
+          if (events.length > 0) yield events; // also those before the end, or a damaged line
+        }
       }
     } catch (cause) {
       const error = finalError(request, failureOf(endpoint.url, cause), false);

@@ -41,6 +41,24 @@ export default {
     assert.deepEqual([value?.type, value?.changes?.[0].value], ["change", "v"]);
   },
 
+  async "changes that arrive together before an end cost a follower one tree"() {
+    const { kv, gate, key } = await setUp();
+    const lines = Array.from({ length: 20 }, (_, i) => {
+      const revision = 1e9 + i;
+      return { type: "change", revision, changes: [{ key: `${key}/${i}`, revision }] };
+    });
+    const end = { type: "end", code: "slow_reader" };
+    const body = [...lines, end].map((line) => `${JSON.stringify(line)}\n`).join("");
+    const header = { "Fencekv-Node": "n1" };
+    await gate.faults({ match: WATCH, do: "answer", status: 200, header, body });
+    const sizes = [];
+    for await (const { keys } of kv.follow({ prefix: `${key}/` })) {
+      sizes.push(keys.length);
+      if (keys.length === lines.length) break;
+    }
+    assert.deepEqual(sizes, [0, lines.length]);
+  },
+
   async "a watch leaves a node that does not answer"() {
     const { kv, gate } = await setUp({ timeoutMs: 1000 });
     await gate.faults({ match: WATCH, do: "hold-answer", node: 0, times: -1 });
