@@ -16,6 +16,7 @@ final class Connection {
   private static final int MAX_HEADERS = 200;
   private static final int MAX_HEADER = 64 << 10;
   private static final int MAX_BODY = 128 << 20; // far more than any node sends
+  private static final int LINE_PART = 2048; // bytes that are searched for a line's end at once
   private static final Pattern STATUS = Pattern.compile("HTTP/1\\.[01] \\d{3}( .*)?");
 
   private final Platform.Wire wire;
@@ -79,7 +80,22 @@ final class Connection {
 
   /** Reads one whole line of an endless body. */
   byte[] readBodyLine() throws IOException {
-    return readLine(this::readBodyByte, MAX_BODY);
+    var line = new ByteArrayOutputStream();
+    var part = new byte[LINE_PART];
+    while (line.size() <= MAX_BODY) {
+      int count = peekBody(part);
+      int end = 0;
+      while (end < count && part[end] != '\n') {
+        end++;
+      }
+      line.write(part, 0, end);
+      if (end < count) {
+        skipBody(end + 1);
+        return line.toByteArray();
+      }
+      skipBody(count);
+    }
+    throw new IOException("a line is too long");
   }
 
   boolean isReusable(SSLContext currentTls) {
@@ -120,12 +136,22 @@ final class Connection {
     return headers;
   }
 
-  private int readBodyByte() throws IOException {
-    if (!hasMore()) {
-      return -1;
+  /** Waits for more of the body, and copies it without consuming it. Returns the length. */
+  private int peekBody(byte[] part) throws IOException {
+    if (hasMore()) {
+      in.mark(part.length);
+      int count = in.read(part, 0, (int) Math.min(left, part.length));
+      in.reset();
+      if (count > 0) {
+        return count;
+      }
     }
-    left--;
-    return in.read();
+    throw new IOException("the connection was closed");
+  }
+
+  private void skipBody(int count) throws IOException {
+    in.skipNBytes(count);
+    left -= count;
   }
 
   /** Reports whether the body continues, and moves to its next chunk if necessary. */
@@ -144,18 +170,14 @@ final class Connection {
   }
 
   private String readText() throws IOException {
-    return new String(readLine(in::read, MAX_HEADER), UTF_8).trim();
-  }
-
-  private static byte[] readLine(ByteSource source, int limit) throws IOException {
     var line = new ByteArrayOutputStream();
-    for (int b = source.read(); b != '\n'; b = source.read()) {
-      if (b < 0 || line.size() == limit) {
+    for (int b = in.read(); b != '\n'; b = in.read()) {
+      if (b < 0 || line.size() == MAX_HEADER) {
         throw new IOException(b < 0 ? "the connection was closed" : "a line is too long");
       }
       line.write(b);
     }
-    return line.toByteArray();
+    return line.toString(UTF_8).trim();
   }
 
   private static long parseLength(String text, int radix) throws IOException {
@@ -167,8 +189,4 @@ final class Connection {
   }
 
   enum Framing { LENGTH, FIRST_CHUNK, CHUNKS, UNTIL_CLOSE }
-
-  private interface ByteSource {
-    int read() throws IOException;
-  }
 }

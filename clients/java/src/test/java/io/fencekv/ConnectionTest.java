@@ -28,6 +28,20 @@ class ConnectionTest {
   }
 
   @Test
+  void readsLinesAcrossChunks() throws IOException {
+    for (int length : new int[] {0, 1, 2047, 2048, 8191, 8192, 10_000}) {
+      String line = "x".repeat(length);
+      String response = CHUNKED + chunk("a\nb") + chunk(line + "\n" + line) + chunk("\n\nhalf");
+      talk(response, 0, true, connection -> {
+        for (String want : List.of("a", "b" + line, line, "")) {
+          assertEquals(want, new String(connection.readBodyLine(), UTF_8));
+        }
+        return assertThrows(IOException.class, connection::readBodyLine);
+      });
+    }
+  }
+
+  @Test
   void refusesDamagedResponses() {
     for (String response : List.of("", "SSH-2.0\r\n", OK, OK + "Content-Length: 4\r\n\r\nabc",
         OK + "Content-Length: -1\r\n\r\n", CHUNKED + "1\r\na\r\n", CHUNKED + "z\r\n",
@@ -49,8 +63,17 @@ class ConnectionTest {
     assertEquals(2 * Platform.TICK, clock.running() - before);
   }
 
-  /** Talks to a server that reads nothing. Unless it ends its response, the deadline is short. */
+  private static String chunk(String text) {
+    return Integer.toHexString(text.length()) + "\r\n" + text + "\r\n";
+  }
+
   private String read(String response, int requestBytes, boolean ends) throws IOException {
+    return new String(talk(response, requestBytes, ends, Connection::readBody), UTF_8);
+  }
+
+  /** Talks to a server that reads nothing. Unless it ends its response, the deadline is short. */
+  private <T> T talk(String response, int requestBytes, boolean ends, Reader<T> reader)
+      throws IOException {
     try (var server = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
       Endpoint endpoint = Endpoint.parse("localhost:" + server.getLocalPort(), "http");
       Platform.Wire wire = clock.connect(endpoint, server.getInetAddress(), Long.MAX_VALUE);
@@ -63,10 +86,14 @@ class ConnectionTest {
           connection.setDeadline(clock.running() + 100);
         }
         connection.exchange(new byte[requestBytes]);
-        return new String(connection.readBody(), UTF_8);
+        return reader.read(connection);
       } finally {
         connection.close();
       }
     }
+  }
+
+  private interface Reader<T> {
+    T read(Connection connection) throws IOException;
   }
 }
