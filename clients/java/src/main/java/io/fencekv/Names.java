@@ -2,10 +2,12 @@ package io.fencekv;
 
 import java.util.ArrayList;
 import java.util.Collection;
+import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.function.BiConsumer;
 import java.util.function.Function;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -59,16 +61,23 @@ final class Names {
    */
   static Map<Object, Object> nest(Map<?, ?> fields, boolean onlyIndexes) {
     var nested = new LinkedHashMap<>();
+    var sections = new HashMap<String, Map<Object, Object>>();
+    // This follows the rules of join, which would copy the section for each of its keys.
+    BiConsumer<String, Map<?, ?>> extend = (name, more) -> {
+      Map<Object, Object> section = sections.computeIfAbsent(name, unused -> new LinkedHashMap<>());
+      more.forEach(section::putIfAbsent);
+      nested.put(name, section);
+    };
     fields.forEach((key, value) -> {
       String flat = key.toString();
       Matcher at = separators(flat);
-      boolean whole = value instanceof Map || onlyIndexes && value instanceof List;
-      if (value == null) {
-        nested.putIfAbsent(flat, null);
+      boolean whole = value == null || onlyIndexes && value instanceof List;
+      if (value instanceof Map<?, ?> section) {
+        extend.accept(flat, section);
       } else if (whole || !at.find(onlyIndexes ? index(flat) : 0)) {
-        nested.merge(flat, value, Names::join);
+        nested.putIfAbsent(flat, value);
       } else {
-        nested.merge(flat.substring(0, at.start()), Map.of(rest(flat, at), value), Names::join);
+        extend.accept(flat.substring(0, at.start()), Map.of(rest(flat, at), value));
       }
     });
     return nested;

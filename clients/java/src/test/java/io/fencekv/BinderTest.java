@@ -6,6 +6,8 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import java.io.IOException;
 import java.net.URI;
 import java.time.Duration;
+import java.util.Collections;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -51,11 +53,26 @@ class BinderTest {
   }
 
   @Test
+  void flatNamesOfOneSectionCostLinearWork() {
+    assertEquals(10, allocationForRoutes(2000) / allocationForRoutes(200), 5);
+  }
+
+  @Test
   void damagedJsonIsNoDocument() {
     for (String text : List.of("", "[]", "{", "{}x", "{'a':1,}", "{'a':01}", "{'a':'\\x'}",
         "{'a':[1 2]}", "{'a':'\\u12'}", "[".repeat(100_000))) {
       assertThrows(IOException.class, () -> bind(Port.class, text));
     }
+  }
+
+  private static double allocationForRoutes(int count) {
+    var fields = new HashMap<String, Object>();
+    for (int i = 0; i < count; i++) {
+      fields.put("routes.eu[" + i + "]", "1");
+    }
+    var want = new Routes(Map.of("eu", Collections.nCopies(count, 1)));
+    return FollowTest.allocation(
+        () -> assertEquals(want, Binder.bind("app/", new Json(fields), Routes.class)));
   }
 
   private static void assertFails(String message, String text) {

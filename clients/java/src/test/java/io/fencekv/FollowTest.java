@@ -115,7 +115,7 @@ class FollowTest extends Story {
     }
   }
 
-  private static double allocation(Runnable work) {
+  static double allocation(Runnable work) {
     var threads = (ThreadMXBean) ManagementFactory.getThreadMXBean();
     work.run(); // loads the classes
     long before = threads.getCurrentThreadAllocatedBytes();
