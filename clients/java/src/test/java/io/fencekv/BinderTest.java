@@ -71,7 +71,7 @@ class BinderTest {
       fields.put("routes.eu[" + i + "]", "1");
     }
     var want = new Routes(Map.of("eu", Collections.nCopies(count, 1)));
-    return FollowTest.allocation(
+    return Allocation.of(
         () -> assertEquals(want, Binder.bind("app/", new Json(fields), Routes.class)));
   }
 

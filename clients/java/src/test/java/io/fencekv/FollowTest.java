@@ -4,8 +4,6 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import com.sun.management.ThreadMXBean;
-import java.lang.management.ManagementFactory;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -57,7 +55,7 @@ class FollowTest extends Story {
     }
     var tree = new Tree(entries, new Position("", 1));
     var event = new Event(new Position("", 2), List.of());
-    assertEquals(1, allocation(() -> tree.after(event)) / allocation(entries::clone), 0.5);
+    assertEquals(1, Allocation.of(() -> tree.after(event)) / Allocation.of(entries::clone), 0.5);
   }
 
   @Test
@@ -113,14 +111,6 @@ class FollowTest extends Story {
       Remote.await(() -> there.get(server.key()).isPresent());
       Remote.await(() -> tree.get().entries().equals(there.list(prefix).entries()));
     }
-  }
-
-  static double allocation(Runnable work) {
-    var threads = (ThreadMXBean) ManagementFactory.getThreadMXBean();
-    work.run(); // loads the classes
-    long before = threads.getCurrentThreadAllocatedBytes();
-    work.run();
-    return threads.getCurrentThreadAllocatedBytes() - before;
   }
 
   private record Limits(int maxRps) {}
