@@ -2,7 +2,7 @@ package keys
 
 import (
 	"context"
-	"fmt"
+	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -25,12 +25,13 @@ func ListCommand(a *cli.App) *cobra.Command {
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			sheet := emptyListSheet(values)
 			if backup.IsGiven() {
 				all, err := backup.List(cmd.Context(), a, trees.Selection{Prefix: append(args, "")[0], Limit: limit, Values: values})
 				if err != nil {
 					return err
 				}
-				return a.ShowAs(all, func() term.Sheet { return listSheet(all, values) })
+				return a.ShowAs(all, func() term.Sheet { return withKeys(sheet, all.Keys, values) })
 			}
 			c, err := a.Caller()
 			if err != nil {
@@ -45,13 +46,17 @@ func ListCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return "", 0, err
 				}
-				all.Keys, all.Next, all.Read = append(all.Keys, page.Keys...), page.Next, page.Read
+				if a.Flags.Output == cli.AsJSON {
+					all.Keys, all.Next, all.Read = append(all.Keys, page.Keys...), page.Next, page.Read
+				} else { // rows are much smaller than keys with their values
+					sheet = withKeys(sheet, page.Keys, values)
+				}
 				return page.Next, len(page.Keys), nil
 			})
 			if err != nil {
 				return err
 			}
-			return a.ShowAs(all, func() term.Sheet { return listSheet(all, values) })
+			return a.ShowAs(all, func() term.Sheet { return sheet })
 		},
 	}
 	cmd.Flags().BoolVar(&values, "values", false, "show the values, too")
@@ -61,7 +66,7 @@ func ListCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func listSheet(l wire.List, values bool) term.Sheet {
+func emptyListSheet(values bool) term.Sheet {
 	s := term.Sheet{
 		Head:     []string{"key", "revision", "version", "size", "token", "written"},
 		Optional: []string{"revision", "token", "size"},
@@ -69,8 +74,14 @@ func listSheet(l wire.List, values bool) term.Sheet {
 	if values {
 		s.Head = append(s.Head, "value")
 	}
-	for _, k := range l.Keys {
-		row := []string{k.Key, term.Number(k.Revision), term.Number(k.Version), fmt.Sprint(k.Size), term.Number(k.Token), k.At}
+	return s
+}
+
+// withKeys adds a row for each key.
+func withKeys(s term.Sheet, keys []wire.ListedKey, values bool) term.Sheet {
+	for _, k := range keys {
+		row := make([]string, 0, len(s.Head))
+		row = append(row, k.Key, term.Number(k.Revision), term.Number(k.Version), strconv.Itoa(k.Size), term.Number(k.Token), k.At)
 		if values {
 			row = append(row, oneLine(k.Value))
 		}

@@ -6,6 +6,21 @@ import (
 	"testing"
 )
 
+// If this fails, a long table loses rows, or breaks a character or a colour where one write ends.
+func TestLongTableReachesTheTerminalWhole(t *testing.T) {
+	const rows = writeSize / 4
+	sheet := Sheet{Head: []string{"key", "value"}, colours: map[string]Colour{"한": Red}}
+	for range rows {
+		sheet.Rows = append(sheet.Rows, []string{"한", "\x1b" + ellipsis}, []string{"", ""})
+	}
+	var terminal strings.Builder
+	err := sheet.Print(&outlet{to: &terminal, screen: Screen{Columns: 80, colours: true, seal: newSeal()}, write: io.Writer.Write})
+	_, got, _ := strings.Cut(terminal.String(), "\n")
+	if want := strings.Repeat("\x1b[31m한\x1b[0m   \"\\x1b…\"\n\n", rows); got != want || err != nil {
+		t.Errorf("got %d bytes that begin with %.60q (%v), want %d that begin with %.60q", len(got), got, err, len(want), want)
+	}
+}
+
 // If this fails, whoever can write a key can retitle, recolour or rewrite the reader's terminal.
 func TestOnlyOwnColoursReachTheTerminal(t *testing.T) {
 	screen := Screen{Columns: 80, colours: true, seal: newSeal()}

@@ -34,7 +34,8 @@ type Sheet struct {
 
 const (
 	columnGap      = 2
-	narrowestProse = 20 // text that is wrapped to fewer columns is hard to read
+	narrowestProse = 20     // text that is wrapped to fewer columns is hard to read
+	writeSize      = 60_000 // bytes at a time, because a list can have a million rows
 )
 
 // Print writes the sheet. It fits the terminal if w is the stdout or stderr of the app.
@@ -43,17 +44,22 @@ func (s Sheet) Print(w io.Writer) error {
 	if o, ok := w.(*outlet); ok {
 		on = o.screen
 	}
-	_, err := io.WriteString(w, s.Render(on))
-	return err
+	return s.write(w, on)
 }
 
 func (s Sheet) Render(on Screen) string {
+	var all strings.Builder
+	_ = s.write(&all, on) // a builder never fails
+	return all.String()
+}
+
+func (s Sheet) write(w io.Writer, on Screen) error {
 	all := s.columns()
 	if len(all) == 0 {
-		return ""
+		return nil
 	}
 	if !on.IsTerminal() || s.Head == nil || widthOf(all) <= on.Columns {
-		return s.table(on, all)
+		return s.table(w, on, all)
 	}
 	kept := slices.DeleteFunc(all, func(c column) bool { return len(c) > 1 && c[1:].width() == 0 })
 	for _, head := range s.Optional {
@@ -65,10 +71,11 @@ func (s Sheet) Render(on Screen) string {
 		longestWord := column(strings.Fields(strings.Join(kept[last], " "))).width()
 		needed := min(kept[last].width(), max(longestWord, narrowestProse))
 		if widthOf(kept[:last])+columnGap+needed <= on.Columns {
-			return s.table(on, kept)
+			return s.table(w, on, kept)
 		}
 	}
-	return s.blocks(on)
+	_, err := io.WriteString(w, s.blocks(on))
+	return err
 }
 
 // column holds printable cells from top to bottom, including the head.
@@ -111,39 +118,39 @@ func (s Sheet) columns() []column {
 	return all
 }
 
-// table aligns the columns and wraps the last one.
-func (s Sheet) table(on Screen, columns []column) string {
+// table aligns the columns and wraps the last one. It writes whole lines, because an outlet must see whole
+// characters and colours.
+func (s Sheet) table(w io.Writer, on Screen, columns []column) error {
 	last, indent := len(columns)-1, 0
 	widths := make([]int, last)
 	for i := range widths {
 		widths[i] = columns[i].width() + columnGap
 		indent += widths[i]
 	}
-	size := len(columns[last]) * (indent + 1)
-	for _, cell := range columns[last] {
-		size += len(cell)
-	}
-	var all strings.Builder // a list can have a million rows
-	all.Grow(size)
-	var line []byte
+	var lines []byte
 	for row, lastCell := range columns[last] {
+		if len(lines) >= writeSize {
+			if _, err := w.Write(lines); err != nil {
+				return err
+			}
+			lines = lines[:0]
+		}
 		tintOf := func(cell string) Colour {
 			if s.Head != nil && row == 0 {
 				return Bold
 			}
 			return s.colours[cell]
 		}
-		line = line[:0]
 		for i, width := range widths {
 			cell := columns[i][row]
-			line = append(line, on.Paint(tintOf(cell), cell)...)
-			line = append(line, strings.Repeat(" ", width-TextWidth(cell))...)
+			lines = append(lines, on.Paint(tintOf(cell), cell)...)
+			lines = append(lines, strings.Repeat(" ", width-TextWidth(cell))...)
 		}
-		line = append(line, on.Paint(tintOf(lastCell), on.WrapAt(indent, lastCell))...)
-		all.Write(bytes.TrimRight(line, " "))
-		all.WriteByte('\n')
+		lines = append(lines, on.Paint(tintOf(lastCell), on.WrapAt(indent, lastCell))...)
+		lines = append(bytes.TrimRight(lines, " "), '\n')
 	}
-	return all.String()
+	_, err := w.Write(lines)
+	return err
 }
 
 func (s Sheet) blocks(on Screen) string {
@@ -226,7 +233,7 @@ func isPlainASCII(s string) bool {
 // Printable returns s. It quotes s if it has control characters, which could send commands to the
 // terminal.
 func Printable(s string) string {
-	if isPlainASCII(s) {
+	if isPlainASCII(strings.TrimSuffix(s, ellipsis)) {
 		return s
 	}
 	if utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
@@ -241,7 +248,10 @@ func Number[N int | int64 | uint64](n N) string {
 	if n == 0 {
 		return ""
 	}
-	return fmt.Sprint(n)
+	if n < 0 {
+		return strconv.FormatInt(int64(n), 10)
+	}
+	return strconv.FormatUint(uint64(n), 10)
 }
 
 // Duration returns milliseconds as text, or an empty string for 0.
@@ -276,11 +286,16 @@ func CountOf(n int, noun string) string {
 	return fmt.Sprintf("%d %s%s", n, noun, Mark(n != 1, "s"))
 }
 
+// ellipsis ends a value that is shortened.
+const ellipsis = "…"
+
 // ShortValue returns a value for a table. It is quoted, and shortened if it is long.
 func ShortValue(data []byte) string {
 	const most = 60
+	quoted := make([]byte, 0, 5*most) // stays on the stack
+	quoted = strconv.AppendQuote(quoted, string(data[:min(len(data), most)]))
 	if len(data) > most {
-		return strconv.Quote(string(data[:most])) + "…"
+		quoted = append(quoted, ellipsis...)
 	}
-	return strconv.Quote(string(data))
+	return string(quoted)
 }
