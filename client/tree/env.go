@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/fencekv/fencekv/internal/text/lazy"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -16,18 +16,18 @@ const envSlash = "__"
 
 var (
 	// envVariable matches the names that all programs accept.
-	envVariable = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
+	envVariable = lazy.Regexp(`^[A-Za-z_][A-Za-z0-9_]*$`)
 	// envUnquoted matches values that need no quotes.
-	envUnquoted = regexp.MustCompile(`^[A-Za-z0-9_./:@,+-]*$`)
+	envUnquoted = lazy.Regexp(`^[A-Za-z0-9_./:@,+-]*$`)
 	// envReference matches what python-dotenv replaces by a variable, in any quotes.
-	envReference = regexp.MustCompile(`\$\{[^}:]*(:-[^}]*)?\}`)
+	envReference = lazy.Regexp(`\$\{[^}:]*(:-[^}]*)?\}`)
 )
 
 func writeEnv(t Tree) ([]byte, error) {
 	return writeLines(t, func(key string, v Value) (string, error) {
 		name := strings.ReplaceAll(key, "/", envSlash)
 		switch {
-		case !envVariable.MatchString(name):
+		case !envVariable().MatchString(name):
 			return "", errors.New("cannot be a name in .env, which has only letters, digits and underscores, and no digit at first")
 		case strings.ReplaceAll(name, envSlash, "/") != key:
 			return "", errors.New("cannot be a name in .env, where two underscores stand for a slash")
@@ -48,7 +48,7 @@ var envShellEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", 
 // python-dotenv and Node.js agree with sh on none.
 func envQuote(s string) (string, error) {
 	switch {
-	case envUnquoted.MatchString(s):
+	case envUnquoted().MatchString(s):
 		return s, nil
 	case strings.ContainsRune(s, 0):
 		return "", errors.New("has a NUL byte, which no variable can have")
@@ -76,7 +76,7 @@ func envDoubt(s string) string {
 	switch special := strings.IndexAny(s, "\"$`\\"); {
 	case strings.ContainsRune(s, '\r'):
 		return `a carriage return. It is written as \r, which sh and Node.js don't read back`
-	case envReference.MatchString(s):
+	case envReference().MatchString(s):
 		return "${...}. sh keeps it, but python-dotenv replaces it by a variable"
 	case strings.Contains(s, `\\`) || strings.HasSuffix(s, `\`):
 		return "two backslashes, or ends in one. sh keeps them, but python-dotenv may take them for an escape"

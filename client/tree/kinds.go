@@ -2,7 +2,6 @@ package tree
 
 import (
 	"encoding/json"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/fencekv/fencekv/internal/text/document"
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 // Kinds has what a file says about the keys of a Tree besides their values: whether one is a string, a
@@ -29,7 +29,7 @@ func kindAt(names []string, k document.Kind) string {
 }
 
 // yamlNumber matches the numbers that JSON lacks, and on which YAML 1.1 and 1.2 agree.
-var yamlNumber = regexp.MustCompile(`^(\+(0|[1-9][0-9]*)|0x[0-9a-fA-F]+|[-+]?((0|[1-9][0-9]*)\.[0-9]*|\.[0-9]+)([eE][-+]?[0-9]+)?|[-+]?\.(inf|Inf|INF)|\.(nan|NaN|NAN))$`)
+var yamlNumber = lazy.Regexp(`^(\+(0|[1-9][0-9]*)|0x[0-9a-fA-F]+|[-+]?((0|[1-9][0-9]*)\.[0-9]*|\.[0-9]+)([eE][-+]?[0-9]+)?|[-+]?\.(inf|Inf|INF)|\.(nan|NaN|NAN))$`)
 
 // yamlType returns the type of a scalar. It is unknown where programs disagree, as on no and 010.
 func yamlType(n *yaml.Node) document.Type {
@@ -39,7 +39,7 @@ func yamlType(n *yaml.Node) document.Type {
 		return document.Boolean
 	case n.Tag == dateTag:
 		return document.Date
-	case jsonNumber.MatchString(n.Value) || yamlNumber.MatchString(n.Value):
+	case jsonNumber().MatchString(n.Value) || yamlNumber().MatchString(n.Value):
 		return document.Number
 	case n.Tag == intTag || n.Tag == floatTag || slices.Contains(reservedWords, strings.ToLower(n.Value)):
 		return document.Unknown

@@ -7,9 +7,9 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"strings"
 
+	"github.com/fencekv/fencekv/internal/text/lazy"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -88,7 +88,7 @@ func (r Reader) list(p *parser, dir string) (files []dirFile, err error) {
 			return err
 		case p.stopped:
 			return filepath.SkipAll
-		case entry.IsDir() && notAKey.MatchString(entry.Name()):
+		case entry.IsDir() && notAKey().MatchString(entry.Name()):
 			return filepath.SkipDir
 		case entry.IsDir() || r.skips(entry.Name()):
 			return nil
@@ -127,18 +127,18 @@ func (r Reader) list(p *parser, dir string) (files []dirFile, err error) {
 
 var (
 	// notAKey matches the names of hidden files and of backups.
-	notAKey = regexp.MustCompile(`^\.|~$|^#.*#$|(?i:\.(bak|orig))$`)
+	notAKey = lazy.Regexp(`^\.|~$|^#.*#$|(?i:\.(bak|orig))$`)
 	// hiddenEnv matches the hidden files that hold configuration.
-	hiddenEnv = regexp.MustCompile(`(?i)^\.env([._-][a-z0-9_.-]+)?$`)
+	hiddenEnv = lazy.Regexp(`(?i)^\.env([._-][a-z0-9_.-]+)?$`)
 )
 
 func (r Reader) parsesFiles() bool { return r.Files == Sections || r.Files == Merged }
 
 func (r Reader) skips(name string) bool {
-	if r.parsesFiles() && hiddenEnv.MatchString(name) && !strings.HasSuffix(name, ".swp") {
+	if r.parsesFiles() && hiddenEnv().MatchString(name) && !strings.HasSuffix(name, ".swp") {
 		name = name[1:]
 	}
-	return notAKey.MatchString(name)
+	return notAKey().MatchString(name)
 }
 
 func (r Reader) fileAt(file, relative string) dirFile {

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/fencekv/fencekv/internal/text/document"
+	"github.com/fencekv/fencekv/internal/text/lazy"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -19,7 +19,7 @@ var formatsByEnding = map[string]Format{
 }
 
 // envFile matches the start of names such as .env.production and .env-local.
-var envFile = regexp.MustCompile(`(?i)^\.env[._-]`)
+var envFile = lazy.Regexp(`(?i)^\.env[._-]`)
 
 // FormatOf returns the format of a file by the ending of its name, in any letter case. Other names that
 // begin with .env, such as .env.production, are .env files.
@@ -37,7 +37,7 @@ func splitName(name string) (f Format, rest string) {
 	if f := formatsByEnding[strings.ToLower(name[dot+1:])]; f != "" {
 		return f, name[:max(dot, 0)]
 	}
-	if start := envFile.FindString(name); start != "" {
+	if start := envFile().FindString(name); start != "" {
 		return Env, name[len(start):]
 	}
 	return "", name

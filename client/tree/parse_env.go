@@ -2,9 +2,9 @@ package tree
 
 import (
 	"encoding/json"
-	"regexp"
 	"strings"
 
+	"github.com/fencekv/fencekv/internal/text/lazy"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -33,7 +33,7 @@ func (p *parser) addEnvStatement(line int, text string, known envVariables) (lef
 		return next
 	}
 	before, _, assigned := strings.Cut(statement, "=")
-	name := envName.FindStringSubmatch(strings.TrimSpace(before))
+	name := envName().FindStringSubmatch(strings.TrimSpace(before))
 	if !assigned || name == nil {
 		if invisible := textfile.FindInvisible(before); invisible != "" {
 			p.fail(line, "the name has %s. Delete it", invisible)
@@ -49,7 +49,7 @@ func (p *parser) addEnvStatement(line int, text string, known envVariables) (lef
 		if problem == envUnclosed {
 			return ""
 		}
-		return skipLine(text[len(envQuoted.FindString(text)):])
+		return skipLine(text[len(envQuoted().FindString(text)):])
 	}
 	if known != nil {
 		known[name[1]] = value
@@ -58,13 +58,13 @@ func (p *parser) addEnvStatement(line int, text string, known envVariables) (lef
 	return left
 }
 
-var envName = regexp.MustCompile(`^(?:export[ \t]+)?([A-Za-z_][A-Za-z0-9_.-]*)$`)
+var envName = lazy.Regexp(`^(?:export[ \t]+)?([A-Za-z_][A-Za-z0-9_.-]*)$`)
 
 // envQuoted matches a statement up to the quote that closes its value.
-var envQuoted = regexp.MustCompile(`^[^=]*=[ \t]*(?s:'[^']*'|"(?:[^"\\]|\\.)*")`)
+var envQuoted = lazy.Regexp(`^[^=]*=[ \t]*(?s:'[^']*'|"(?:[^"\\]|\\.)*")`)
 
 // envShellSyntax matches quotes, escapes, a command, or a second statement in a value without quotes.
-var envShellSyntax = regexp.MustCompile("[\"'\\\\`]|\\$\\(|[;&|][ \t]|;$")
+var envShellSyntax = lazy.Regexp("[\"'\\\\`]|\\$\\(|[;&|][ \t]|;$")
 
 // isJSONCollection reports whether a value is a list or an object such as ["a","b"]. A shell would drop its quotes,
 // but dotenv libraries keep them, and nobody writes JSON to have it broken.
@@ -89,7 +89,7 @@ func parseEnvValue(from string, known envVariables) (value, left, problem string
 		return value, skipLine(left), checkAfterQuote(left)
 	case !strings.HasPrefix(from, `"`):
 		value, left, _ = strings.Cut(from, "\n")
-		if i := envComment.FindStringIndex(value); i != nil {
+		if i := envComment().FindStringIndex(value); i != nil {
 			value = value[:i[0]]
 		}
 		value = strings.TrimSpace(value)
@@ -99,7 +99,7 @@ func parseEnvValue(from string, known envVariables) (value, left, problem string
 		if strings.HasPrefix(value, "“") || strings.HasPrefix(value, "‘") {
 			return "", "", "begins with a curly quote. Type straight quotes instead"
 		}
-		if envShellSyntax.MatchString(value) && !isJSONCollection(value) {
+		if envShellSyntax().MatchString(value) && !isJSONCollection(value) {
 			return "", "", "has a character with a special meaning in a shell: put the value in single quotes"
 		}
 		value, problem = known.expand(value)
@@ -134,7 +134,7 @@ func parseEnvValue(from string, known envVariables) (value, left, problem string
 }
 
 // envComment matches the start of a comment after a value.
-var envComment = regexp.MustCompile(`[ \t]#`)
+var envComment = lazy.Regexp(`[ \t]#`)
 
 // envEscapes are the characters that can follow a backslash in double quotes, and what they mean.
 var envEscapes = map[byte]byte{'n': '\n', 'r': '\r', 't': '\t', '\\': '\\', '"': '"', '$': '$', '`': '`'}

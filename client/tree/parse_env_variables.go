@@ -1,8 +1,9 @@
 package tree
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 // envVariables has the values that the lines of a .env file have set so far. If it is nil, variables stay text.
@@ -12,7 +13,7 @@ type envVariables map[string]string
 const maxExpanded = 4 << 20
 
 // leadingVariable matches $NAME or ${NAME} at the start of a text.
-var leadingVariable = regexp.MustCompile(`^\$(?:([A-Za-z_]\w*)|\{([A-Za-z_][\w.-]*)\})`)
+var leadingVariable = lazy.Regexp(`^\$(?:([A-Za-z_]\w*)|\{([A-Za-z_][\w.-]*)\})`)
 
 // expand returns a value without quotes with its variables replaced, or what is wrong with it.
 func (known envVariables) expand(value string) (_, problem string) {
@@ -34,7 +35,7 @@ func (known envVariables) expand(value string) (_, problem string) {
 // writeNext writes what the dollar sign at the start of text stands for, and returns how much of text that was.
 // A problem doesn't name the variable, because $word may be the end of a password.
 func (known envVariables) writeNext(b *strings.Builder, text string) (length int, problem string) {
-	match := leadingVariable.FindStringSubmatch(text)
+	match := leadingVariable().FindStringSubmatch(text)
 	if known == nil || match == nil && !strings.HasPrefix(text, "${") {
 		b.WriteByte('$')
 		return 1, ""

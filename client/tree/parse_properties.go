@@ -2,7 +2,6 @@ package tree
 
 import (
 	"bytes"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf16"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/magiconair/properties"
 
+	"github.com/fencekv/fencekv/internal/text/lazy"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -74,12 +74,12 @@ func (p *parser) addProperty(line int, entry string) {
 }
 
 // propertiesEscape matches an escape, or two that are the halves of one character.
-var propertiesEscape = regexp.MustCompile(`\\u[dD][89abAB][[:xdigit:]]{2}\\u[dD][c-fC-F][[:xdigit:]]{2}|\\u[dD][89a-fA-F][[:xdigit:]]{2}|\\.`)
+var propertiesEscape = lazy.Regexp(`\\u[dD][89abAB][[:xdigit:]]{2}\\u[dD][c-fC-F][[:xdigit:]]{2}|\\u[dD][89a-fA-F][[:xdigit:]]{2}|\\.`)
 
 // joinSurrogates replaces pairs such as \ud83d\ude42 by their character, which the library would lose.
 func joinSurrogates(entry string) (joined string, whole bool) {
 	whole = true
-	joined = propertiesEscape.ReplaceAllStringFunc(entry, func(escape string) string {
+	joined = propertiesEscape().ReplaceAllStringFunc(entry, func(escape string) string {
 		if len(escape) <= 1+utf8.UTFMax {
 			return escape
 		}

@@ -3,12 +3,12 @@ package tree
 import (
 	"bytes"
 	"errors"
-	"regexp"
 	"strings"
 
 	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
 
+	"github.com/fencekv/fencekv/internal/text/lazy"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -177,14 +177,14 @@ func (b *tomlBuilder) explain(text []byte, err error) {
 
 // tomlCause returns a message of the library without the text that it quotes.
 func tomlCause(err error) string {
-	cause := tomlQuoted.ReplaceAllString(strings.TrimPrefix(err.Error(), "toml: "), "")
+	cause := tomlQuoted().ReplaceAllString(strings.TrimPrefix(err.Error(), "toml: "), "")
 	if strings.HasSuffix(cause, "at start of value") || strings.HasPrefix(cause, "expected keyword") || strings.HasPrefix(cause, `expected "`) {
 		return "has no value, or a text without quotes"
 	}
 	return cause
 }
 
-var tomlQuoted = regexp.MustCompile(`(:| but got)? U\+[0-9A-F]+( '.')?|: strconv\..*`)
+var tomlQuoted = lazy.Regexp(`(:| but got)? U\+[0-9A-F]+( '.')?|: strconv\..*`)
 
 // addTOMLTable adds the keys below path.
 func (p *parser) addTOMLTable(path string, table *tomlValue) {

@@ -2,13 +2,13 @@ package tree
 
 import (
 	"encoding/json"
-	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
 	"github.com/fencekv/fencekv/internal/text/document"
+	"github.com/fencekv/fencekv/internal/text/lazy"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 	"github.com/fencekv/fencekv/internal/text/yamlfile"
 )
@@ -93,7 +93,7 @@ func (p *parser) checkTag(n *yaml.Node) bool {
 	switch {
 	case n.Style&yaml.TaggedStyle == 0 && n.Tag != "!":
 		return true
-	case standardTag.MatchString(n.Tag):
+	case standardTag().MatchString(n.Tag):
 		p.fail(n.Line, "has the tag %s: write the value without it", n.Tag)
 	default: // it may be a password
 		p.fail(n.Line, "has the tag sign ! before a value: write the value without a tag, or put it in quotes if the ! belongs to it")
@@ -101,7 +101,7 @@ func (p *parser) checkTag(n *yaml.Node) bool {
 	return false
 }
 
-var standardTag = regexp.MustCompile(`^!!(str|int|float|bool|null|binary|timestamp|seq|map|set|omap|pairs)$`)
+var standardTag = lazy.Regexp(`^!!(str|int|float|bool|null|binary|timestamp|seq|map|set|omap|pairs)$`)
 
 // yamlToJSON returns n as encoding/json would decode it. If n has no exact counterpart in JSON, it
 // adds an error and returns false.
@@ -139,7 +139,7 @@ func (p *parser) yamlToJSON(n *yaml.Node) (v any, ok bool) {
 		return strings.EqualFold(n.Value, "true"), true
 	case isPlain && n.Tag == dateTag:
 		return document.DateText(n.Value), true
-	case isPlain && jsonNumber.MatchString(n.Value):
+	case isPlain && jsonNumber().MatchString(n.Value):
 		return json.Number(n.Value), true
 	case isPlain && (n.Tag == intTag || n.Tag == floatTag):
 		p.fail(n.Line, "the number at column %d %s", n.Column, unclearInList)
@@ -154,4 +154,4 @@ func (p *parser) yamlToJSON(n *yaml.Node) (v any, ok bool) {
 const unclearInList = "in a list means different things to different programs: put it in quotes if it is text, or else write it as in JSON"
 
 // jsonNumber matches the numbers of JSON.
-var jsonNumber = regexp.MustCompile(`^-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?$`)
+var jsonNumber = lazy.Regexp(`^-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?$`)

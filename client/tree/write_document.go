@@ -139,7 +139,7 @@ func (f Format) typeOfBare(text string) document.Type {
 	switch {
 	case text == "true" || text == "false":
 		return document.Boolean
-	case f != TOML && jsonNumber.MatchString(text):
+	case f != TOML && jsonNumber().MatchString(text):
 		return document.Number
 	case text != strings.TrimSpace(text) || strings.Trim(text, bareCharacters) != "":
 	case f == YAML:

@@ -4,14 +4,15 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 // plainYAML matches text that needs no quotes, unless it is one of reservedWords.
-var plainYAML = regexp.MustCompile(`^[A-Za-z_/][A-Za-z0-9_./-]*$`)
+var plainYAML = lazy.Regexp(`^[A-Za-z_/][A-Za-z0-9_./-]*$`)
 
 // reservedWords are read as booleans or null by some YAML parsers if they have no quotes.
 var reservedWords = []string{"true", "false", "yes", "no", "on", "off", "null", "y", "n"}
@@ -86,7 +87,7 @@ func writeYAMLValue(b *bytes.Buffer, v any, indent string) {
 
 // quoteIfNeeded returns s as a YAML string, without quotes if possible.
 func quoteIfNeeded(s string) string {
-	if plainYAML.MatchString(s) && !slices.Contains(reservedWords, strings.ToLower(s)) {
+	if plainYAML().MatchString(s) && !slices.Contains(reservedWords, strings.ToLower(s)) {
 		return s
 	}
 	return quoteYAML(s)

@@ -12,6 +12,7 @@ import (
 
 func main() {
 	proc.Main(func(ctx context.Context) int {
+		postponeCollection()
 		return run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr, os.Environ())
 	})
 }

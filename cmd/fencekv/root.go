@@ -70,6 +70,9 @@ file as one transaction, rolls it out to your services, and can undo it.`,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+			if !slices.Contains(briefCommands, cmd.CommandPath()) {
+				collectAsUsual()
+			}
 			if err := checkSystem(cmd, runtime.GOOS); err != nil {
 				return err
 			}

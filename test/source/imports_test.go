@@ -18,7 +18,7 @@ const module = "github.com/fencekv/fencekv"
 func imports() map[string][]string {
 	return map[string][]string{
 		"cmd": {
-			"internal/text/jsonerror",
+			"internal/text/jsonerror", "internal/text/lazy",
 			"fsm", "snapshot", "cluster", "httpapi/wire", "client", "internal/state/packing",
 			"internal/ops/authority", "internal/state/backupdir", "internal/state/backupfile", "internal/certs", "internal/sys/durable", "internal/ops/load", "internal/ops/local", "internal/sys/memory",
 			"internal/text/accessjson", "internal/state/accessinput", "internal/cacheorigin", "internal/calltrace", "internal/sys/datadir", "internal/sys/keyfile", "internal/sys/envproxy", "internal/state/format1", "cmd/fencekv/internal/migrate",
@@ -27,7 +27,7 @@ func imports() map[string][]string {
 		},
 		"cmd/fencekv/internal/migrate": {"cluster", "cluster/storage", "fsm", "snapshot", "internal/sys/datadir", "internal/sys/durable", "internal/state/epoch", "internal/state/format1", "internal/ops/local", "internal/sys/randomid", "internal/sys/platform"},
 
-		"httpapi":            {"internal/state/canaries", "internal/text/jsonerror", "internal/text/redact", "internal/sys/worker", "cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/text/accessjson", "internal/state/accessinput", "internal/state/briefid", "internal/text/document", "internal/sys/envproxy", "internal/state/history", "internal/state/jobs", "internal/sys/randomid", "internal/sys/memory", "internal/state/rollouts", "internal/state/steering", "internal/state/storeid", "internal/trouble", "internal/text/shell"},
+		"httpapi":            {"internal/state/canaries", "internal/text/jsonerror", "internal/text/lazy", "internal/text/redact", "internal/sys/worker", "cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/text/accessjson", "internal/state/accessinput", "internal/state/briefid", "internal/text/document", "internal/sys/envproxy", "internal/state/history", "internal/state/jobs", "internal/sys/randomid", "internal/sys/memory", "internal/state/rollouts", "internal/state/steering", "internal/state/storeid", "internal/trouble", "internal/text/shell"},
 		"terraform":          {"fsm", "schema", "httpapi/wire", "internal/sys/randomid", "internal/text/shell"},
 		"console":            {"clients/javascript"},
 		"clients/javascript": {},
@@ -38,7 +38,7 @@ func imports() map[string][]string {
 		"schema":             {"fsm", "internal/state/jobs", "internal/text/document", "internal/text/textfile"},
 		"snapshot":           {"fsm", "internal/state/shortrecord"},
 		"fsm":                {"internal/state/packing", "internal/state/treediff", "internal/state/briefid", "internal/state/shortrecord", "internal/text/document"},
-		"client":             {"internal/text/jsonerror", "internal/sys/lookup", "httpapi/wire", "internal/sqlguard/pgcheck", "internal/state/jobs", "internal/state/briefid", "internal/cacheorigin", "internal/calltrace", "internal/certs", "internal/text/document", "internal/sys/envproxy", "internal/sys/randomid", "internal/text/redact", "internal/text/textfile", "internal/version", "internal/text/yamlfile", "client/internal/fault", "client/internal/logs", "client/internal/traffic", "client/internal/turns", "client/internal/nodes", "client/internal/links", "client/internal/ways"},
+		"client":             {"internal/text/jsonerror", "internal/text/lazy", "internal/sys/lookup", "httpapi/wire", "internal/sqlguard/pgcheck", "internal/state/jobs", "internal/state/briefid", "internal/cacheorigin", "internal/calltrace", "internal/certs", "internal/text/document", "internal/sys/envproxy", "internal/sys/randomid", "internal/text/redact", "internal/text/textfile", "internal/version", "internal/text/yamlfile", "client/internal/fault", "client/internal/logs", "client/internal/traffic", "client/internal/turns", "client/internal/nodes", "client/internal/links", "client/internal/ways"},
 		// The client's machinery, which must not know Client.
 		"client/internal/fault":   {},
 		"client/internal/logs":    {},
@@ -62,7 +62,8 @@ func imports() map[string][]string {
 		"internal/sys/bulk":            {},
 		"internal/sys/durable":         {"internal/sys/platform"},
 		"internal/sys/datadir":         {"internal/sys/durable", "internal/sys/platform", "internal/text/shell"},
-		"internal/text/document":       {},
+		"internal/text/document":       {"internal/text/lazy"},
+		"internal/text/lazy":           {},
 		"internal/state/epoch":         {"fsm"},
 		"internal/state/history":       {"fsm", "internal/text/document"},
 		"internal/state/format1":       {"fsm", "snapshot"},
@@ -82,7 +83,7 @@ func imports() map[string][]string {
 		"internal/sys/keyfile":         {"internal/sys/durable", "internal/text/textfile"},
 		"internal/sys/dirkeys":         {"internal/sys/keyfile"},
 		"internal/sys/memory":          {},
-		"internal/sqlguard/mysqlguard": {"internal/certs", "internal/text/shell", "internal/text/textfile"},
+		"internal/sqlguard/mysqlguard": {"internal/certs", "internal/text/lazy", "internal/text/shell", "internal/text/textfile"},
 		"internal/sqlguard/pgcheck":    {},
 		"internal/sqlguard/pgguard":    {"client", "internal/sqlguard/pgcheck"},
 		"internal/sys/platform":        {},

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -17,12 +16,13 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/lazy"
 	"github.com/fencekv/fencekv/internal/trouble"
 )
 
 var (
-	labelPattern    = regexp.MustCompile(`^[a-z0-9-]{0,32}$`)
-	verifierPattern = regexp.MustCompile(`^[\w-]{43}$`)
+	labelPattern    = lazy.Regexp(`^[a-z0-9-]{0,32}$`)
+	verifierPattern = lazy.Regexp(`^[\w-]{43}$`)
 )
 
 // SignOn signs people in, with the code flow of OpenID Connect and PKCE.
@@ -65,7 +65,7 @@ func (s *SignOn) Begin(ctx context.Context, request wire.SignOnBegin) (*wire.Sig
 // *ProviderError, an *fsm.InvalidError, or another failure that may pass.
 func (s *SignOn) Finish(ctx context.Context, request *wire.SignOnFinish) (session *Session, err error) {
 	defer func() { s.logins.count(err) }()
-	if !verifierPattern.MatchString(request.Verifier) {
+	if !verifierPattern().MatchString(request.Verifier) {
 		return nil, &fsm.InvalidError{Field: "verifier", Problem: "must be the one with which the sign-in began"}
 	}
 	f, err := s.flowOf(ctx, request.SignOnBegin, request.Verifier)
@@ -88,7 +88,7 @@ func (s *SignOn) Finish(ctx context.Context, request *wire.SignOnFinish) (sessio
 }
 
 func (s *SignOn) flowOf(ctx context.Context, request wire.SignOnBegin, verifier string) (*flow, error) {
-	if !labelPattern.MatchString(request.Label) {
+	if !labelPattern().MatchString(request.Label) {
 		return nil, &fsm.InvalidError{Field: "label", Problem: "must be at most 32 lowercase letters, digits and dashes"}
 	}
 	state, err := s.logins.newest(ctx)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fencekv/fencekv/internal/text/lazy"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -18,11 +19,11 @@ const clientNames = `mysql|mariadb|mysql(?:dump|pump|import|admin|check|binlog|s
 
 var (
 	// clientCall matches a client and its arguments in a line for a shell.
-	clientCall = regexp.MustCompile(`(?:^|[\s;&|(/'"` + "`" + `])(?:` + clientNames + `)(?:$|[;&|)\n]|[ \t]([^;&|\n]*))`)
-	userFlag   = regexp.MustCompile(`(?:^|\s)(?:-u\s*|--user[=\s]+)(\S+)`)
-	fileFlag   = regexp.MustCompile(`--defaults-(extra-)?file=("[^"]*"|'[^']*'|\S+)`)
+	clientCall = lazy.Regexp(`(?:^|[\s;&|(/'"` + "`" + `])(?:` + clientNames + `)(?:$|[;&|)\n]|[ \t]([^;&|\n]*))`)
+	userFlag   = lazy.Regexp(`(?:^|\s)(?:-u\s*|--user[=\s]+)(\S+)`)
+	fileFlag   = lazy.Regexp(`--defaults-(extra-)?file=("[^"]*"|'[^']*'|\S+)`)
 	// variableUse matches $NAME, ${NAME}, and the forms that differ only if the variable is empty.
-	variableUse = regexp.MustCompile(`^\$(?:(\w+)|\{(\w+)(?::?[-?][^}]*)?\})$`)
+	variableUse = lazy.Regexp(`^\$(?:(\w+)|\{(\w+)(?::?[-?][^}]*)?\})$`)
 )
 
 // OtherLogins returns a warning for each way in which the clients of MySQL and MariaDB, started by a command,
@@ -30,13 +31,13 @@ var (
 // The command gets the holder's account in variables, which have the form NAME=VALUE.
 func (d *Database) OtherLogins(command, variables []string, holder Account, s Status) (warnings []string) {
 	line := asLine(command)
-	calls := clientCall.FindAllStringSubmatch(line, -1)
+	calls := clientCall().FindAllStringSubmatch(line, -1)
 	if len(calls) == 0 { // it may be a script that calls one
 		calls = [][]string{{"", ""}}
 	}
 	for _, call := range calls {
 		var logins []login
-		for _, flag := range userFlag.FindAllStringSubmatch(call[1], -1) {
+		for _, flag := range userFlag().FindAllStringSubmatch(call[1], -1) {
 			logins = append(logins, login{d.expandUser(flag[1], line, variables), "the command line"})
 		}
 		if logins == nil {
@@ -78,7 +79,7 @@ func (d *Database) expandUser(word, line string, variables []string) string {
 	if !strings.ContainsAny(word, "$`") {
 		return word
 	}
-	found := variableUse.FindStringSubmatch(word)
+	found := variableUse().FindStringSubmatch(word)
 	if found == nil {
 		return ""
 	}
@@ -128,7 +129,7 @@ func (d *Database) optionPaths(arguments string) []string {
 	if home := cmp.Or(d.env("MARIADB_HOME"), d.env("MYSQL_HOME")); home != "" {
 		paths = append(paths, filepath.Join(home, "my.cnf"))
 	}
-	if found := fileFlag.FindStringSubmatch(arguments); found != nil {
+	if found := fileFlag().FindStringSubmatch(arguments); found != nil {
 		path := os.Expand(strings.Trim(found[2], `"'`), d.env)
 		if rest, ok := strings.CutPrefix(path, "~/"); ok {
 			path = filepath.Join(d.env("HOME"), rest)

@@ -6,11 +6,12 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 // Repair upgrades the guard, gives the objects that holders have defined a definer that lasts, and rehearses
@@ -113,11 +114,11 @@ type editor struct {
 
 var (
 	// definerClause matches a definition up to its definer, which the server always writes like this.
-	definerClause = regexp.MustCompile("^CREATE ((?:ALGORITHM=\\w+ )?)DEFINER=[`\"]?fencekv_\\w+[`\"]?@[`\"]%[`\"]")
+	definerClause = lazy.Regexp("^CREATE ((?:ALGORITHM=\\w+ )?)DEFINER=[`\"]?fencekv_\\w+[`\"]?@[`\"]%[`\"]")
 	// triggerIfNew matches a clause that the server keeps, and that would keep the old trigger.
-	triggerIfNew = regexp.MustCompile(`(?i)^(DEFINER=\w+\s+TRIGGER)\s+IF\s+NOT\s+EXISTS\b`)
+	triggerIfNew = lazy.Regexp(`(?i)^(DEFINER=\w+\s+TRIGGER)\s+IF\s+NOT\s+EXISTS\b`)
 	// triggerHead matches a trigger up to its body. It skips names in quotes, and comments.
-	triggerHead = regexp.MustCompile("(?is)^(?:`[^`]*`|\"[^\"]*\"|/\\*.*?\\*/|(?:#|--\\s)[^\n]*\n|[^`\"])*?\\bEACH\\s+ROW\\b")
+	triggerHead = lazy.Regexp("(?is)^(?:`[^`]*`|\"[^\"]*\"|/\\*.*?\\*/|(?:#|--\\s)[^\n]*\n|[^`\"])*?\\bEACH\\s+ROW\\b")
 )
 
 // plan reads the object, and returns the function that changes it.
@@ -145,13 +146,13 @@ func (e editor) plan(ctx context.Context) (change func() error, err error) {
 	if err != nil {
 		return nil, err
 	}
-	text := definerClause.ReplaceAllString(original, "${1}"+e.clause)
+	text := definerClause().ReplaceAllString(original, "${1}"+e.clause)
 	if text == original {
 		return nil, errors.New("its definition is hidden, or somebody has changed it meanwhile\nRun this again, as root or with all rights on its database")
 	}
-	text = triggerIfNew.ReplaceAllString(text, "$1")
+	text = triggerIfNew().ReplaceAllString(text, "$1")
 	if order != "" {
-		head := triggerHead.FindString(text)
+		head := triggerHead().FindString(text)
 		if head == "" {
 			return nil, errors.New("fencekv can't keep its place among the triggers of its table\nCreate it again with " + e.clause)
 		}

@@ -9,11 +9,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/fencekv/fencekv/internal/certs"
+	"github.com/fencekv/fencekv/internal/text/lazy"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -70,13 +70,13 @@ var (
 	}
 	booleans = map[string]bool{"": true, "true": true, "1": true, "yes": true, "on": true, "false": false, "0": false, "no": false, "off": false}
 
-	versionOption = regexp.MustCompile(`^(tlsversions?|enabledtlsprotocols|enabledsslprotocolsuites)$`)
-	tlsWord       = regexp.MustCompile(`ssl|tls|cert|trust|verif|^secur|crypt|cipher|keystore|fingerprint`)
+	versionOption = lazy.Regexp(`^(tlsversions?|enabledtlsprotocols|enabledsslprotocolsuites)$`)
+	tlsWord       = lazy.Regexp(`ssl|tls|cert|trust|verif|^secur|crypt|cipher|keystore|fingerprint`)
 )
 
 // isAboutTLS also reports unknown options that may ask for TLS, by their name or their value.
 func (o option) isAboutTLS() bool {
-	return tlsWord.MatchString(strings.ToLower(o.name)) || modeNames[simplify(o.value)] >= required
+	return tlsWord().MatchString(strings.ToLower(o.name)) || modeNames[simplify(o.value)] >= required
 }
 
 // addTLSOption refuses what it doesn't understand, because ignoring it could weaken the connection.
@@ -85,7 +85,7 @@ func (s *settings) addTLSOption(o option) error {
 	if key == "ssl" && json.Valid([]byte(o.value)) && o.value[0] == '{' {
 		return t.addNodeOption(o.value)
 	}
-	if versionOption.MatchString(key) && strings.Contains(value, "tlsv1.2") { // fencekv uses no older one
+	if versionOption().MatchString(key) && strings.Contains(value, "tlsv1.2") { // fencekv uses no older one
 		return nil
 	}
 	if modes, ok := modeOptions[key]; ok {

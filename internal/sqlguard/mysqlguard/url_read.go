@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"regexp"
 	"strings"
+
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 // form is a way to write a server and an account.
@@ -32,7 +33,7 @@ func simplify(word string) string {
 	return strings.ToLower(strings.NewReplacer("-", "", "_", "").Replace(word))
 }
 
-func (o option) isSocket() bool { return socketOption.MatchString(o.key()) }
+func (o option) isSocket() bool { return socketOption().MatchString(o.key()) }
 
 // path returns the value without the parentheses that MySQL Shell puts around a file.
 func (o option) path() string {
@@ -43,24 +44,24 @@ func (o option) path() string {
 }
 
 var (
-	knownScheme       = regexp.MustCompile(`^((mysql|mariadb)(\+\w+)?|mysql2|trilogy|mysqlgis|mysql-connector)$`)
-	hasScheme         = regexp.MustCompile(`^[\w+:.-]+://`)
-	schemelessAccount = regexp.MustCompile(`^[^\s:/]+:\S*@\S+$`)
+	knownScheme       = lazy.Regexp(`^((mysql|mariadb)(\+\w+)?|mysql2|trilogy|mysqlgis|mysql-connector)$`)
+	hasScheme         = lazy.Regexp(`^[\w+:.-]+://`)
+	schemelessAccount = lazy.Regexp(`^[^\s:/]+:\S*@\S+$`)
 	// goAddress matches the form of go-sql-driver. Migration tools put a scheme before it.
-	goAddress = regexp.MustCompile(`(?s)^(mysql://)?(?:(.*)@)?(?:(tcp[46]?|unix)\(([^)]*)\))?/([^?/@]*)(?:\?(.*))?$`)
+	goAddress = lazy.Regexp(`(?s)^(mysql://)?(?:(.*)@)?(?:(tcp[46]?|unix)\(([^)]*)\))?/([^?/@]*)(?:\?(.*))?$`)
 	// socketAsHost matches a URL with a socket for its host, in parentheses or with escaped slashes.
-	socketAsHost = regexp.MustCompile(`^([\w+-]+://(?:[^/]*@)?)(\([^)]*\)|/?[^/?@:]*%2[fF][^/?@:]*)([/?].*)?$`)
+	socketAsHost = lazy.Regexp(`^([\w+-]+://(?:[^/]*@)?)(\([^)]*\)|/?[^/?@:]*%2[fF][^/?@:]*)([/?].*)?$`)
 
-	socketOption = regexp.MustCompile(`^(socket|unixsocket|socketpath|localsocket)$`)
+	socketOption = lazy.Regexp(`^(socket|unixsocket|socketpath|localsocket)$`)
 	// redirection matches options that would lead a program to another server or account than fencekv.
-	redirection = regexp.MustCompile(`^(host|hostname|port|pipe|namedpipe|socketfactory|socksproxyhost|dnssrv|failover|` +
+	redirection = lazy.Regexp(`^(host|hostname|port|pipe|namedpipe|socketfactory|socksproxyhost|dnssrv|failover|` +
 		`(read)?default(file|group)|option(files|groups)|loginpath|password\d|credentialtype|propertiestransform)$`)
 )
 
 var errInvalidURL = errors.New("the URL of the database is not valid\nWrite mysql://USER@HOST/DATABASE, and put the password into " + envPassword)
 
 // HasPassword reports whether text looks like a URL without a scheme that has a password.
-func HasPassword(text string) bool { return schemelessAccount.MatchString(text) }
+func HasPassword(text string) bool { return schemelessAccount().MatchString(text) }
 
 // parseURL reads the URLs of the usual drivers and frameworks.
 func parseURL(text string) (*settings, error) {
@@ -88,12 +89,12 @@ func parseURL(text string) (*settings, error) {
 }
 
 func (s *settings) readGoAddress(text string) (query string, ok bool) {
-	found := goAddress.FindStringSubmatch(text)
+	found := goAddress().FindStringSubmatch(text)
 	if found == nil {
 		return "", false
 	}
 	scheme, account, network, address := found[1], found[2], found[3], found[4]
-	if hasScheme.MatchString(text) && (scheme == "" || network == "") || network == "" && strings.Contains(strings.ToUpper(found[5]), "%2F") {
+	if hasScheme().MatchString(text) && (scheme == "" || network == "") || network == "" && strings.Contains(strings.ToUpper(found[5]), "%2F") {
 		return "", false // a URL without a host, or a socket of MySQL Shell
 	}
 	s.form, s.scheme, s.database = formGo, strings.TrimSuffix(scheme, "://"), unescape(found[5])
@@ -114,16 +115,16 @@ func (s *settings) readGoAddress(text string) (query string, ok bool) {
 func (s *settings) readAddress(text string) (query string, err error) {
 	if rest, ok := strings.CutPrefix(text, "jdbc:"); ok {
 		s.form, text = formJDBC, rest
-	} else if !hasScheme.MatchString(text) && strings.Contains(text, "@") { // as MySQL Shell allows
+	} else if !hasScheme().MatchString(text) && strings.Contains(text, "@") { // as MySQL Shell allows
 		text = "mysql://" + text
 	}
-	if found := socketAsHost.FindStringSubmatch(text); found != nil && s.form == formURL {
+	if found := socketAsHost().FindStringSubmatch(text); found != nil && s.form == formURL {
 		text, s.socketHost = found[1]+found[3], found[2]
 		s.socket = option{value: unescape(s.socketHost)}.path()
 	}
 	u, err := url.Parse(text)
 	// An @ after the host is the end of a password with a special character. Only JDBC has it in options.
-	if err != nil || !knownScheme.MatchString(u.Scheme) || u.Opaque != "" || u.Fragment != "" ||
+	if err != nil || !knownScheme().MatchString(u.Scheme) || u.Opaque != "" || u.Fragment != "" ||
 		strings.Contains(u.EscapedPath(), "@") || s.form != formJDBC && strings.Contains(u.RawQuery, "@") {
 		return "", errInvalidURL
 	}
@@ -168,7 +169,7 @@ func (s *settings) addOption(o option) error {
 	case key == "password", key == "passwd", key == "pwd":
 		s.password, s.hasPassword = o.value, true
 		return nil
-	case redirection.MatchString(key):
+	case redirection().MatchString(key):
 		return fmt.Errorf("fencekv can't follow the option %q in the URL of the database\nName the server and the account as in mysql://USER@HOST:PORT/DATABASE", o.name)
 	case o.isSocket():
 		s.socket = cmp.Or(s.socket, o.path())

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 // The store applies the rule in this file to its log from level 4 on. So its results must never change, or a
@@ -72,10 +74,10 @@ func statedBy(contentType string) Type {
 
 // fitting has the texts of the types that have a pattern. A number with a leading zero is none, because programs
 // disagree on its value.
-var fitting = map[Type]*regexp.Regexp{
-	Boolean: regexp.MustCompile(`^(true|True|TRUE|false|False|FALSE)$`),
-	Number:  regexp.MustCompile(`^([-+]?(0|[1-9](_?[0-9])*)(\.[0-9]+)?([eE][-+]?[0-9]+)?|0x[0-9a-fA-F]{1,16}|0o[0-7]{1,22}|0b[01]{1,64})$`),
-	Date:    regexp.MustCompile(`^([0-9]{4}-[0-9]{2}-[0-9]{2}([Tt ]` + clock + `([Zz]|[-+][0-9]{2}:[0-9]{2})?)?|` + clock + `)$`),
+var fitting = map[Type]func() *regexp.Regexp{
+	Boolean: lazy.Regexp(`^(true|True|TRUE|false|False|FALSE)$`),
+	Number:  lazy.Regexp(`^([-+]?(0|[1-9](_?[0-9])*)(\.[0-9]+)?([eE][-+]?[0-9]+)?|0x[0-9a-fA-F]{1,16}|0o[0-7]{1,22}|0b[01]{1,64})$`),
+	Date:    lazy.Regexp(`^([0-9]{4}-[0-9]{2}-[0-9]{2}([Tt ]` + clock + `([Zz]|[-+][0-9]{2}:[0-9]{2})?)?|` + clock + `)$`),
 }
 
 const clock = `[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]+)?`
@@ -91,5 +93,5 @@ func fits(t Type, data []byte) bool {
 	case JSON:
 		return utf8.Valid(data) && json.Valid(data) && strings.IndexByte("[{n", bytes.TrimSpace(data)[0]) >= 0
 	}
-	return len(data) <= maxMatched && fitting[t].Match(data)
+	return len(data) <= maxMatched && fitting[t]().Match(data)
 }

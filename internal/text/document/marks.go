@@ -4,13 +4,14 @@ import (
 	"encoding/json"
 	"maps"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 // looksLikeDate matches all dates and times of YAML and TOML. Stored marks depend on it.
-var looksLikeDate = regexp.MustCompile(`^([0-9]{4}-[0-9]{1,2}-[0-9]{1,2}|[0-9]{2}:[0-9]{2})`)
+var looksLikeDate = lazy.Regexp(`^([0-9]{4}-[0-9]{1,2}-[0-9]{1,2}|[0-9]{2}:[0-9]{2})`)
 
 // MapUnclear returns v with the result of replace for each part that has a bit in Kind.Marks.
 func MapUnclear(v any, replace func(part any, bit uint64) any) any {
@@ -44,7 +45,7 @@ func MapUnclear(v any, replace func(part any, bit uint64) any) any {
 func isUnclear(v any) bool {
 	switch v := v.(type) {
 	case string:
-		return looksLikeDate.MatchString(v)
+		return looksLikeDate().MatchString(v)
 	case json.Number:
 		return !strings.ContainsAny(string(v), ".eE")
 	case float64:

@@ -2,8 +2,9 @@ package document
 
 import (
 	"bytes"
-	"regexp"
 	"strings"
+
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 // Most programs take any string for true. So the commands choose what to write for the words that people use as
@@ -29,7 +30,7 @@ func IsCapitalBoolean(text []byte) bool {
 	return len(text) <= len("false") && fits(Boolean, text) && guess(text) == String
 }
 
-var word = regexp.MustCompile(`^\s*(\pL[\pL_-]+|[ynftYNFT])\s*$`)
+var word = lazy.Regexp(`^\s*(\pL[\pL_-]+|[ynftYNFT])\s*$`)
 
 // IsWord reports whether a text could be meant as a boolean, as disabled and a typo could. A path could not.
-func IsWord(text []byte) bool { return len(text) <= 32 && word.Match(text) }
+func IsWord(text []byte) bool { return len(text) <= 32 && word().Match(text) }

@@ -5,10 +5,11 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"math/big"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 const typeJSON = "application/json"
@@ -87,7 +88,7 @@ func guess(data []byte) Type {
 	if string(data) == "true" || string(data) == "false" {
 		return Boolean
 	}
-	if len(data) == 0 || data[0] > '9' || !jsonNumber.Match(data) { // most text is spared the pattern
+	if len(data) == 0 || data[0] > '9' || !jsonNumber().Match(data) { // most text is spared the pattern
 		return String
 	}
 	text := string(data)
@@ -102,9 +103,9 @@ func guess(data []byte) Type {
 }
 
 var (
-	jsonNumber    = regexp.MustCompile(`^-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?$`)
-	betweenDigits = regexp.MustCompile(`([0-9])_([0-9])`)
-	fraction      = regexp.MustCompile(`^([+-]?)0*([0-9]*)(\.[0-9]*)?([eE][+-]?[0-9]+)?$`)
+	jsonNumber    = lazy.Regexp(`^-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?$`)
+	betweenDigits = lazy.Regexp(`([0-9])_([0-9])`)
+	fraction      = lazy.Regexp(`^([+-]?)0*([0-9]*)(\.[0-9]*)?([eE][+-]?[0-9]+)?$`)
 )
 
 // maxConverted limits the digits of a number in another base, because converting them takes quadratic time.
@@ -113,7 +114,7 @@ const maxConverted = 1000
 // ParseNumber returns a number of YAML or TOML as JSON writes it, without rounding: 0x1f, 0644, 1_000, +.5.
 // Infinity and NaN have no such form.
 func ParseNumber(text string) (json.Number, bool) {
-	if jsonNumber.MatchString(text) {
+	if jsonNumber().MatchString(text) {
 		return json.Number(text), true
 	}
 	if len(text) <= maxConverted {
@@ -121,8 +122,8 @@ func ParseNumber(text string) (json.Number, bool) {
 			return json.Number(n.String()), true
 		}
 	}
-	text = betweenDigits.ReplaceAllString(betweenDigits.ReplaceAllString(text, "$1$2"), "$1$2") // matches overlap
-	parts := fraction.FindStringSubmatch(text)
+	text = betweenDigits().ReplaceAllString(betweenDigits().ReplaceAllString(text, "$1$2"), "$1$2") // matches overlap
+	parts := fraction().FindStringSubmatch(text)
 	if parts == nil || parts[3]+parts[4] == "" || !strings.ContainsAny(strings.TrimSuffix(text, parts[4]), "0123456789") {
 		return "", false
 	}

@@ -2,15 +2,16 @@ package cli
 
 import (
 	"fmt"
-	"regexp"
+
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 // retiredCompat matches the values of FENCEKV_COMPAT that changed results up to 0.11.0. Later values never did.
-var retiredCompat = regexp.MustCompile(`^0\.[2-5](\.0)?$`)
+var retiredCompat = lazy.Regexp(`^0\.[2-5](\.0)?$`)
 
 // checkCompat refuses to run a script that relies on the results of an old release. It would silently get others.
 func checkCompat(value string) error {
-	if !retiredCompat.MatchString(value) {
+	if !retiredCompat().MatchString(value) {
 		return nil
 	}
 	return fmt.Errorf("FENCEKV_COMPAT=%s asks for results that fencekv no longer gives, so nothing was done\n"+

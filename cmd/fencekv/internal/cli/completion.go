@@ -3,16 +3,15 @@ package cli
 import (
 	"context"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 // completionTime is how long the Tab key waits for the cluster, unless --timeout is given.
@@ -20,9 +19,7 @@ const completionTime = 700 * time.Millisecond
 
 // plainWord matches names that mean nothing special to a shell, a terminal or the flag parser. Other
 // people choose the names in the store, so completion offers only these.
-var plainWord = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^[\pL\pN_./][\pL\pN_./:=@+-]*$`)
-})
+var plainWord = lazy.Regexp(`^[\pL\pN_./][\pL\pN_./:=@+-]*$`)
 
 // AddFlagCompletions completes the flags whose value is a name in the store.
 func AddFlagCompletions(a *App, root *cobra.Command) {

@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/lazy"
 	"github.com/fencekv/fencekv/internal/text/shell"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
@@ -169,7 +169,7 @@ func (a *App) sentCredential(advice string) string {
 
 // ownAdvice splits a node's detail before the first sentence that says what to do. It skips quoted names.
 // TestAdviceOfNodesIsFound compares the verbs with the texts in httpapi.
-var ownAdvice = regexp.MustCompile(`^((?:[^"]|"(?:[^"\\]|\\.)*")*?)\. ((?:Ask|Check|Deletes?|Its operator|List|Lock|Read|Send|Sign|Store|Use|Wait) .*?)\.?$`)
+var ownAdvice = lazy.Regexp(`^((?:[^"]|"(?:[^"\\]|\\.)*")*?)\. ((?:Ask|Check|Deletes?|Its operator|List|Lock|Read|Send|Sign|Store|Use|Wait) .*?)\.?$`)
 
 // DescribeRefusal explains a node's answer. The advice comes from the table of codes, unless the node
 // has a more exact one.
@@ -179,7 +179,7 @@ func DescribeRefusal(r *Refusal) explanation {
 	if detail == "" || detail == info.Text { // after its first sentence, that text is about HTTP
 		detail, _, _ = strings.Cut(info.Text, ". ")
 		detail = strings.ToLower(detail[:1]) + strings.ReplaceAll(detail[1:], "`bound`", fmt.Sprint(r.Bound))
-	} else if parts := ownAdvice.FindStringSubmatch(detail); parts != nil {
+	} else if parts := ownAdvice().FindStringSubmatch(detail); parts != nil {
 		detail = parts[1]
 		if !strings.Contains(parts[2], "Retry-After") {
 			advice = parts[2] + "."

@@ -1,17 +1,18 @@
 package cli
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 // neededRight matches the released words with which nodes refuse a caller.
-var neededRight = regexp.MustCompile(`^forbidden: this needs the right ([a-z ]+?) on `)
+var neededRight = lazy.Regexp(`^forbidden: this needs the right ([a-z ]+?) on `)
 
 // clarifyRights keeps "the right lock" from being read as "the correct lock". Scripts search for the node's words,
 // so they stay, and the advice names the right.
 func (e *explanation) clarifyRights() {
-	found := neededRight.FindStringSubmatch(e.Wrong)
+	found := neededRight().FindStringSubmatch(e.Wrong)
 	if found == nil {
 		return
 	}

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -9,12 +8,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 // maxFoldedReason leaves space for the words that a rollback puts before its reason.
 const maxFoldedReason = fsm.MaxReasonBytes - len("rollback to revision 18446744073709551615: ")
 
-var emptyLine = regexp.MustCompile(`\n\s*\n`)
+var emptyLine = lazy.Regexp(`\n\s*\n`)
 
 // isControl reports whether the store refuses a character in a reason.
 func isControl(r rune) bool { return r < ' ' || r == 0x7f }
@@ -26,7 +26,7 @@ func foldReason(a *App, cmd *cobra.Command) error {
 	if flag == nil || !strings.ContainsFunc(flag.Value.String(), isControl) {
 		return nil
 	}
-	paragraphs := emptyLine.Split(strings.TrimSpace(flag.Value.String()), -1)
+	paragraphs := emptyLine().Split(strings.TrimSpace(flag.Value.String()), -1)
 	for i, p := range paragraphs {
 		words := strings.FieldsFunc(p, func(r rune) bool { return unicode.IsSpace(r) || isControl(r) })
 		paragraphs[i] = strings.Join(words, " ")

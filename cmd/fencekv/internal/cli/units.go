@@ -3,13 +3,14 @@ package cli
 import (
 	"errors"
 	"math/big"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
-var sizeText = regexp.MustCompile(`^([0-9]+(?:\.[0-9]+)?) ?([A-Za-z]*)$`)
+var sizeText = lazy.Regexp(`^([0-9]+(?:\.[0-9]+)?) ?([A-Za-z]*)$`)
 
 // sizeUnits lacks K, M and G, which are powers of 1,000 for some programs and of 1,024 for others.
 var sizeUnits = map[string]int64{
@@ -23,7 +24,7 @@ func ParseSize(text string) (int64, error) {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return n, nil
 	}
-	parts := sizeText.FindStringSubmatch(text)
+	parts := sizeText().FindStringSubmatch(text)
 	if parts == nil || parts[2] == "" && strings.Contains(text, ".") || sizeUnits[strings.ToLower(parts[2])] == 0 {
 		return 0, errors.New("must be a number of bytes, or a size such as 512KiB, 500MB or 2GiB")
 	}

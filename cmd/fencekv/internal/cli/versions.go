@@ -3,13 +3,13 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 // ReadOptions returns the options of a read for the flag --stale.
@@ -28,11 +28,11 @@ func AtRevision(asked bool, revision uint64) string {
 func VersionName(version uint64) string { return fmt.Sprintf("v%d", version) }
 
 // versioned is a version of a key, written KEY@vN.
-var versioned = regexp.MustCompile(`^(.+)@(v[0-9]+)$`)
+var versioned = lazy.Regexp(`^(.+)@(v[0-9]+)$`)
 
 // CutVersion splits KEY@vN. The version is empty if arg is only a key.
 func CutVersion(arg string) (key, version string) {
-	if m := versioned.FindStringSubmatch(arg); m != nil {
+	if m := versioned().FindStringSubmatch(arg); m != nil {
 		return m[1], m[2]
 	}
 	return arg, ""

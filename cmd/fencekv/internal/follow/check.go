@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/url"
 	"os"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/masking"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 // Check asks whether a program works. It is a URL that must respond with 2xx, or else a script for sh.
@@ -21,7 +21,7 @@ type Check string
 
 // bareAddress matches a URL without its scheme, such as localhost:8080/healthz?a=1&b=2 or $HOST:$PORT. As a script,
 // it would never ask the program.
-var bareAddress = regexp.MustCompile(`^([\w.${}-]*|\[[\w:]+\]):(\d+|\$[\w{}]+)([/?&]\S*)?$`)
+var bareAddress = lazy.Regexp(`^([\w.${}-]*|\[[\w:]+\]):(\d+|\$[\w{}]+)([/?&]\S*)?$`)
 
 // IsURL reports whether the check begins with http:// or https://, or with a host and a port.
 func (c Check) IsURL() bool {
@@ -29,7 +29,7 @@ func (c Check) IsURL() bool {
 	return strings.HasPrefix(lower, "http://") || strings.HasPrefix(lower, "https://") || c.isBareAddress()
 }
 
-func (c Check) isBareAddress() bool { return bareAddress.MatchString(c.trimmed()) }
+func (c Check) isBareAddress() bool { return bareAddress().MatchString(c.trimmed()) }
 
 func (c Check) trimmed() string { return strings.TrimSpace(string(c)) }
 
@@ -92,11 +92,11 @@ func (c Check) parseURL() (*url.URL, bool) {
 }
 
 // cannotFail matches the scripts whose last command always succeeds.
-var cannotFail = regexp.MustCompile(`^[^;\n#]*([^&\\]&|\|\|\s*(true|:))$`)
+var cannotFail = lazy.Regexp(`^[^;\n#]*([^&\\]&|\|\|\s*(true|:))$`)
 
 // WarnIfItCannotFail prints a warning if a script for flag passes whatever its command finds.
 func (c Check) WarnIfItCannotFail(a *cli.App, flag string) {
-	if !c.IsURL() && cannotFail.MatchString(c.trimmed()) {
+	if !c.IsURL() && cannotFail().MatchString(c.trimmed()) {
 		cli.Notef(a, "fencekv: warning: %s passes even if its command fails, because it ends with & or || true\n", flag)
 	}
 }

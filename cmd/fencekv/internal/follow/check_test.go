@@ -20,7 +20,7 @@ func TestChecksThatCannotFail(t *testing.T) {
 		"probe 2>&1":                     false,
 		`grep \&`:                        false,
 	} {
-		if got := cannotFail.MatchString(script); got != want {
+		if got := cannotFail().MatchString(script); got != want {
 			t.Errorf("%s: got %t, want %t", script, got, want)
 		}
 	}

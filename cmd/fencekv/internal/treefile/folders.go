@@ -5,11 +5,11 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/internal/text/lazy"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -22,8 +22,8 @@ type ParsedFile struct {
 
 // These match the names that tree.Reader skips, and the hidden files that it parses nevertheless.
 var (
-	skippedName = regexp.MustCompile(`^\.|~$|^#.*#$|(?i:\.(bak|orig))$`)
-	hiddenEnv   = regexp.MustCompile(`(?i)^\.env([._-][a-z0-9_.-]+)?$`)
+	skippedName = lazy.Regexp(`^\.|~$|^#.*#$|(?i:\.(bak|orig))$`)
+	hiddenEnv   = lazy.Regexp(`(?i)^\.env([._-][a-z0-9_.-]+)?$`)
 )
 
 // listParsed returns the files of a directory that tree.Reader parses for sections. values are what it has read.
@@ -42,7 +42,7 @@ func listParsed(dir string, values tree.Tree) (files []ParsedFile, err error) {
 		switch {
 		case err != nil || file == top:
 			return err
-		case entry.IsDir() && skippedName.MatchString(entry.Name()):
+		case entry.IsDir() && skippedName().MatchString(entry.Name()):
 			return filepath.SkipDir
 		case entry.IsDir() || !IsParsed(entry.Name()) || !isRegular(file):
 			return nil
@@ -63,10 +63,10 @@ func IsParsed(name string) bool {
 	if _, err := tree.FormatOf(name); err != nil || !strings.Contains(name, ".") {
 		return false
 	}
-	if hiddenEnv.MatchString(name) && !strings.HasSuffix(name, ".swp") {
+	if hiddenEnv().MatchString(name) && !strings.HasSuffix(name, ".swp") {
 		name = name[1:]
 	}
-	return !skippedName.MatchString(name)
+	return !skippedName().MatchString(name)
 }
 
 // inspectParsed finds the empty files and the sections of a directory whose files were parsed.

@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/internal/text/lazy"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -26,17 +26,17 @@ type OtherMeaning struct {
 }
 
 // profileKey matches the keys with which Spring makes a document depend on a profile or a platform.
-var profileKey = regexp.MustCompile(`(?i)(^|/)spring[./](profiles|config[./]activate[./]on[-_]?(profile|cloud[-_]?platform))(\[\d+\])?$`)
+var profileKey = lazy.Regexp(`(?i)(^|/)spring[./](profiles|config[./]activate[./]on[-_]?(profile|cloud[-_]?platform))(\[\d+\])?$`)
 
 var (
 	// variable matches the start of what a shell or a dotenv library replaces.
-	variable = regexp.MustCompile(`\$[{A-Za-z_]`)
+	variable = lazy.Regexp(`\$[{A-Za-z_]`)
 	// literalStatement matches a statement of a .env file in which no reader replaces anything.
-	literalStatement = regexp.MustCompile(`^[^=]*=[ \t]*(?s:'|"(?:[^"\\$]|\\.|\$+(?:[^{A-Za-z_"\\$]|\\.))*\$*")`)
+	literalStatement = lazy.Regexp(`^[^=]*=[ \t]*(?s:'|"(?:[^"\\$]|\\.|\$+(?:[^{A-Za-z_"\\$]|\\.))*\$*")`)
 
 	// These are like the two above, for the form ${NAME} alone.
-	bracedVariable    = regexp.MustCompile(`\$\{[A-Za-z_][^}]*\}`)
-	unbracedStatement = regexp.MustCompile(`^[^=]*=[ \t]*(?s:"(?:[^"\\$]|\\.|\$+(?:[^{"\\$]|\\.))*\$*")`)
+	bracedVariable    = lazy.Regexp(`\$\{[A-Za-z_][^}]*\}`)
+	unbracedStatement = lazy.Regexp(`^[^=]*=[ \t]*(?s:"(?:[^"\\$]|\\.|\$+(?:[^{"\\$]|\\.))*\$*")`)
 )
 
 // findOtherMeanings sets t.Meanings. It calls read only for the files that may have some.
@@ -47,8 +47,8 @@ func (t *Tree) findOtherMeanings(f *Flags, read func(file string) (tree.Format, 
 	}
 	files := map[string]*suspects{}
 	for key, v := range t.Tree {
-		isProfile := strings.ContainsAny(key, "./") && strings.Contains(strings.ToLower(key), "spring") && profileKey.MatchString(key)
-		if !isProfile && (f.expand || !variable.Match(v.Data)) {
+		isProfile := strings.ContainsAny(key, "./") && strings.Contains(strings.ToLower(key), "spring") && profileKey().MatchString(key)
+		if !isProfile && (f.expand || !variable().Match(v.Data)) {
 			continue
 		}
 		file, line := SplitPosition(v.Position)
@@ -76,8 +76,8 @@ func (t *Tree) findOtherMeanings(f *Flags, read func(file string) (tree.Format, 
 // findVariables adds those of the keys whose variables are neither in single quotes nor escaped.
 func (t *Tree) findVariables(file string, text []byte, keys map[int]string) {
 	for line := 1; len(text) > 0; line++ {
-		if key, found := keys[line]; found && !literalStatement.Match(text) {
-			mayBeText := !bracedVariable.Match(t.Tree[key].Data) || unbracedStatement.Match(text)
+		if key, found := keys[line]; found && !literalStatement().Match(text) {
+			mayBeText := !bracedVariable().Match(t.Tree[key].Data) || unbracedStatement().Match(text)
 			t.Meanings = append(t.Meanings, OtherMeaning{File: file, First: line, Last: line, Line: line, Key: key, MayBeText: mayBeText})
 		}
 		_, text, _ = bytes.Cut(text, []byte("\n"))

@@ -7,10 +7,11 @@ import (
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/internal/text/document"
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 // quotedStatement matches a statement of a .env file whose value is in quotes.
-var quotedStatement = regexp.MustCompile(`^[^=]*=[ \t]*["']`)
+var quotedStatement = lazy.Regexp(`^[^=]*=[ \t]*["']`)
 
 // markQuoted gives the kind string to the numbers and booleans that .env files have in quotes. That is only a
 // hint, because many such files quote everything. It counts if a guess would change the text, and the key has no
@@ -30,7 +31,7 @@ func (t *Tree) markQuoted(read func(file string) (tree.Format, []byte)) {
 	for file, keys := range files {
 		_, text := read(file)
 		for line := 1; len(text) > 0; line++ {
-			if key, found := keys[line]; found && quotedStatement.Match(text) {
+			if key, found := keys[line]; found && quotedStatement().Match(text) {
 				t.Kinds[key] = string(document.String)
 			}
 			_, text, _ = bytes.Cut(text, []byte("\n"))

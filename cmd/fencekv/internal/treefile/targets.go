@@ -3,9 +3,9 @@ package treefile
 import (
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 
+	"github.com/fencekv/fencekv/internal/text/lazy"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -13,12 +13,12 @@ import (
 const TargetMark = "fencekvTarget"
 
 // targetMark also matches the mark as people mistype it, so that they get an error about that.
-var targetMark = regexp.MustCompile(`(?im)^(?:\{(?:.*,)?)?[\s\p{Z}\p{Cf}]*["']?fencekv[-_ ]?target["']?[\s\p{Z}\p{Cf}]*:`)
+var targetMark = lazy.Regexp(`(?im)^(?:\{(?:.*,)?)?[\s\p{Z}\p{Cf}]*["']?fencekv[-_ ]?target["']?[\s\p{Z}\p{Cf}]*:`)
 
 // IsTarget reports whether a file is meant as a target, even a wrong one.
 func IsTarget(data []byte) bool {
 	text, _ := textfile.DecodeValue(data)
-	return targetMark.Match(text)
+	return targetMark().Match(text)
 }
 
 // isStrict reports whether files are read as a target of version 2 reads them.
