@@ -44,7 +44,7 @@ func (r Release) file(name string) string { return filepath.Join("testdata", r.C
 func thisBuild() string { return os.Getenv(harness.BinaryVariable) }
 
 // startWith starts a cluster of another build.
-func startWith(t *testing.T, binary string, start func(*testing.T, int, ...string) *harness.Cluster, size int, flags ...string) *harness.Cluster {
+func startWith(t *testing.T, binary string, start func(testing.TB, int, ...string) *harness.Cluster, size int, flags ...string) *harness.Cluster {
 	t.Helper()
 	defer t.Setenv(harness.BinaryVariable, thisBuild())
 	t.Setenv(harness.BinaryVariable, binary)

@@ -20,13 +20,13 @@ const patience = 30 * time.Second
 
 // tab is one tab of the browser. Its methods wait for their elements, and fail the test.
 type tab struct {
-	t   *testing.T
+	t   testing.TB
 	ctx context.Context
 }
 
 // open opens a URL, such as node.URL+"/ui/#/keys". The test fails if the page ever throws an
 // exception or violates its Content-Security-Policy.
-func open(t *testing.T, url string) *tab {
+func open(t testing.TB, url string) *tab {
 	t.Helper()
 	p := newTab(t)
 	ctx, stop := context.WithCancel(p.ctx)
@@ -53,7 +53,7 @@ func open(t *testing.T, url string) *tab {
 }
 
 // newTab opens an empty tab in which errors are allowed.
-func newTab(t *testing.T) *tab {
+func newTab(t testing.TB) *tab {
 	t.Helper()
 	ctx, closeTab := chromedp.NewContext(browser, chromedp.WithNewWindow(true))
 	t.Cleanup(closeTab)

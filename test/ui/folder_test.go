@@ -17,7 +17,7 @@ import (
 const deleted = "(deleted)"
 
 // commit changes keys under a prefix in one transaction, and returns its revision.
-func commit(t *testing.T, c harness.Client, prefix, reason string, values map[string]string, tokens ...uint64) uint64 {
+func commit(t testing.TB, c harness.Client, prefix, reason string, values map[string]string, tokens ...uint64) uint64 {
 	t.Helper()
 	txn := wire.Txn{Resource: prefix, Tokens: tokens}
 	for _, name := range slices.Sorted(maps.Keys(values)) {

@@ -49,13 +49,13 @@ func run(m *testing.M) int {
 	return harness.Run(m)
 }
 
-func awaitLevel2(t *testing.T, n *harness.Node) {
+func awaitLevel2(t testing.TB, n *harness.Node) {
 	t.Helper()
 	harness.Await(t, "cluster level 2", func() bool { return n.Status(t).Level >= 2 })
 }
 
 // addPrincipal creates a principal with rights on a prefix, and returns its secret.
-func addPrincipal(t *testing.T, n *harness.Node, name, prefix string, rights ...string) string {
+func addPrincipal(t testing.TB, n *harness.Node, name, prefix string, rights ...string) string {
 	t.Helper()
 	secret := wire.NewSecret()
 	changeAccess(t, n, wire.AccessChange{
@@ -69,7 +69,7 @@ func credentialOf(principal string, secret wire.Secret) wire.Credential {
 	return wire.Credential{ID: secret.ID, Principal: principal, Sum: secret.Sum[:]}
 }
 
-func changeAccess(t *testing.T, n *harness.Node, change wire.AccessChange) {
+func changeAccess(t testing.TB, n *harness.Node, change wire.AccessChange) {
 	t.Helper()
 	harness.Decode[map[string]any](t, n.Send(t, "POST", "/v1/access", nil, change))
 }

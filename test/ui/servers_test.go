@@ -34,7 +34,7 @@ func TestServers(t *testing.T) {
 	p.see("10.0.0.7:8080")
 }
 
-func register(t *testing.T, c harness.Client, key, value string) wire.Granted {
+func register(t testing.TB, c harness.Client, key, value string) wire.Granted {
 	t.Helper()
 	return harness.Decode[wire.Granted](t, c.Acquire(t, key, nil, wire.Acquire{Holder: "put with a TTL", TTLMs: 600_000, Value: &value, Replace: true}))
 }

@@ -20,7 +20,7 @@ import (
 // end of each log.
 type Cluster struct {
 	Nodes   []*Node
-	t       *testing.T
+	t       testing.TB
 	dir     string
 	apart   bool     // nodes reach each other through proxies
 	network *network // nil if all nodes have the address of this machine
@@ -33,14 +33,14 @@ type admin struct {
 	file   string // with the secret
 }
 
-func newAdmin(t *testing.T) *admin {
+func newAdmin(t testing.TB) *admin {
 	t.Helper()
 	secret, file := SaveSecret(t)
 	return &admin{secret, file}
 }
 
 // SaveSecret makes a new secret, and a file that has it.
-func SaveSecret(t *testing.T) (secret wire.Secret, file string) {
+func SaveSecret(t testing.TB) (secret wire.Secret, file string) {
 	t.Helper()
 	secret, file = wire.NewSecret(), filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(file, []byte(secret.Text+"\n"), 0o600); err != nil {
@@ -59,26 +59,26 @@ const Hasty = "--raft-rtt=4ms"
 
 // Start starts a new cluster of size nodes, n1, n2 and so on, and waits until all are ready. The
 // flags are for every node.
-func Start(t *testing.T, size int, flags ...string) *Cluster {
+func Start(t testing.TB, size int, flags ...string) *Cluster {
 	t.Helper()
 	return (&Cluster{t: t}).start(size, flags)
 }
 
 // StartProtected is Start with access control. The clients of the nodes have the administrator's secret.
-func StartProtected(t *testing.T, size int, flags ...string) *Cluster {
+func StartProtected(t testing.TB, size int, flags ...string) *Cluster {
 	t.Helper()
 	return (&Cluster{t: t, admin: newAdmin(t)}).start(size, flags)
 }
 
 // StartApart is Start for a cluster in which all traffic goes through proxies: between the nodes,
 // and from clients to the addresses that the nodes advertise. Silence needs it.
-func StartApart(t *testing.T, size int, flags ...string) *Cluster {
+func StartApart(t testing.TB, size int, flags ...string) *Cluster {
 	t.Helper()
 	return (&Cluster{t: t, apart: true}).start(size, flags)
 }
 
 // StartProtectedApart is StartApart with access control.
-func StartProtectedApart(t *testing.T, size int, flags ...string) *Cluster {
+func StartProtectedApart(t testing.TB, size int, flags ...string) *Cluster {
 	t.Helper()
 	return (&Cluster{t: t, apart: true, admin: newAdmin(t)}).start(size, flags)
 }

@@ -33,7 +33,7 @@ const (
 // Disk is an ext4 file system in a file. It has the data directory of one node, and can fail like a
 // real disk.
 type Disk struct {
-	t      *testing.T
+	t      testing.TB
 	image  string
 	path   string // where it is mounted
 	frozen bool
@@ -41,7 +41,7 @@ type Disk struct {
 
 // NewDisk creates a disk. It skips the test if it may not mount file systems. Call it before Start,
 // so that the cluster ends before the disk.
-func NewDisk(t *testing.T, megabytes int64) *Disk {
+func NewDisk(t testing.TB, megabytes int64) *Disk {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to mount file systems")

@@ -12,7 +12,7 @@ import (
 )
 
 // NewKey returns the line of a key file with a new key, and its public key.
-func NewKey(t *testing.T) (line, public string) {
+func NewKey(t testing.TB) (line, public string) {
 	t.Helper()
 	key, err := keyfile.NewIdentity()
 	must(t, err)
@@ -20,7 +20,7 @@ func NewKey(t *testing.T) (line, public string) {
 }
 
 // SaveKeys returns a new key file with these lines.
-func SaveKeys(t *testing.T, lines string) (file string) {
+func SaveKeys(t testing.TB, lines string) (file string) {
 	t.Helper()
 	file = filepath.Join(t.TempDir(), "keys")
 	must(t, os.WriteFile(file, []byte(lines), 0o600))

@@ -15,7 +15,7 @@ import (
 // LogPipe is a pipe to which a node logs, as if another program collected its log. The harness
 // copies it to the node's log file.
 type LogPipe struct {
-	t           *testing.T
+	t           testing.TB
 	read, write *os.File
 	stopped     chan struct{} // holds a value while nobody reads
 }

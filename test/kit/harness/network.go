@@ -20,7 +20,7 @@ import (
 // network is an Ethernet with one host for each node. A host is a network namespace, so a rule for its
 // firewall has no effect on anything else. The test itself is on the network too.
 type network struct {
-	t      *testing.T
+	t      testing.TB
 	name   string // begins the names of all namespaces and links
 	prefix string // of all addresses
 }
@@ -35,13 +35,13 @@ type host struct {
 // StartOnNetwork is Start for nodes on hosts with their own addresses and clocks, so that the network
 // between any two of them can fail. As they are on a network, access control is on. The clients of the
 // nodes and proxies have the secret of the administrator. StartOnNetwork skips the test without root.
-func StartOnNetwork(t *testing.T, size int, flags ...string) *Cluster {
+func StartOnNetwork(t testing.TB, size int, flags ...string) *Cluster {
 	t.Helper()
 	return (&Cluster{t: t, network: newNetwork(t, size), admin: newAdmin(t)}).start(size, append(flags, "--insecure-allow-plaintext"))
 }
 
 // newNetwork makes a network of size hosts, which have no route to any other network.
-func newNetwork(t *testing.T, size int) *network {
+func newNetwork(t testing.TB, size int) *network {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to make network namespaces")

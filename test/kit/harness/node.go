@@ -23,7 +23,7 @@ type Node struct {
 	Peers       *Proxy   // in front of the port for nodes; nil unless the cluster is one of StartApart
 	Machine     *Machine // nil unless the cluster is one of StartProduction
 
-	t     *testing.T
+	t     testing.TB
 	host  *host // nil unless the cluster is one of StartOnNetwork or StartProduction
 	admin *admin
 }
@@ -40,7 +40,7 @@ func (n *Node) connect() {
 	}
 }
 
-func readCAs(t *testing.T, file string) *x509.CertPool {
+func readCAs(t testing.TB, file string) *x509.CertPool {
 	t.Helper()
 	roots := x509.NewCertPool()
 	if text, err := os.ReadFile(file); err != nil || !roots.AppendCertsFromPEM(text) {

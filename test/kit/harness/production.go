@@ -44,7 +44,7 @@ type Production struct {
 
 // StartProduction installs a Production, and waits until all nodes are ready. Each of the flags, as in
 // --raft-rtt=40ms, becomes a line of every settings file. StartProduction skips the test without root.
-func StartProduction(t *testing.T, flags ...string) *Production {
+func StartProduction(t testing.TB, flags ...string) *Production {
 	t.Helper()
 	const size = 3
 	p := &Production{Cluster: &Cluster{t: t, network: newNetwork(t, size)}, tree: sourceRoot(t)}
@@ -202,7 +202,7 @@ func (p *Production) source(path string) string {
 }
 
 // sourceRoot finds the checkout from the directory of any of its packages.
-func sourceRoot(t *testing.T) string {
+func sourceRoot(t testing.TB) string {
 	t.Helper()
 	dir, err := os.Getwd()
 	must(t, err)

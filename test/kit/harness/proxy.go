@@ -23,7 +23,7 @@ type Proxy struct {
 	*proxy.TCP
 }
 
-func newProxy(t *testing.T, target string) *Proxy {
+func newProxy(t testing.TB, target string) *Proxy {
 	t.Helper()
 	p := proxy.NewTCP(t, target)
 	return &Proxy{Client: NewClient(t, "http://"+p.Address()), TCP: p}

@@ -21,7 +21,7 @@ import (
 type Shell struct {
 	Home string // the working directory, as the test finds it
 
-	t     *testing.T
+	t     testing.TB
 	enter []string // a command that becomes its further arguments
 }
 
@@ -83,20 +83,20 @@ func inPrivateMounts(setup string, variables ...string) []string {
 		[]string{"unshare", "--mount", "--propagation", "private", "sh", "-ec", setup + "\nexec \"$@\"", "sh"})
 }
 
-func readFile(t *testing.T, path string) string {
+func readFile(t testing.TB, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	must(t, err)
 	return string(text)
 }
 
-func writeFile(t *testing.T, path, text string) {
+func writeFile(t testing.TB, path, text string) {
 	t.Helper()
 	must(t, os.MkdirAll(filepath.Dir(path), 0o755))
 	must(t, os.WriteFile(path, []byte(text), 0o644))
 }
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
