@@ -3,10 +3,13 @@
 package console
 
 import (
+	"bytes"
 	"cmp"
+	"compress/gzip"
 	"embed"
 	"io/fs"
 	"path"
+	"sync"
 
 	"github.com/fencekv/fencekv/clients/javascript"
 )
@@ -32,6 +35,22 @@ func File(name string) (contents []byte, contentType string, err error) {
 		contents, err = static.ReadFile("static/" + name)
 	}
 	return contents, typeOf(name), err
+}
+
+// compressed has the results of Gzip by name.
+var compressed sync.Map
+
+// Gzip compresses the contents that File has returned for a name. It does that only once, because anybody may ask.
+func Gzip(name string, contents []byte) []byte {
+	if known, ok := compressed.Load(name); ok {
+		return known.([]byte)
+	}
+	var packed bytes.Buffer
+	w := gzip.NewWriter(&packed)
+	w.Write(contents) // a buffer never fails
+	w.Close()
+	compressed.Store(name, packed.Bytes())
+	return packed.Bytes()
 }
 
 // pageStyles joins the style sheets of all pages.

@@ -1,7 +1,10 @@
 package httpapi_test
 
 import (
+	"compress/gzip"
 	"crypto/tls"
+	"io"
+	"strings"
 	"testing"
 
 	"github.com/fencekv/fencekv/console"
@@ -43,6 +46,22 @@ func TestOrigins(t *testing.T) {
 			if a := s.do("PUT", "/v1/kv/k", "v", "Origin: "+c.origin); a.status != want {
 				t.Errorf("origin %q, TLS %t: status %d, want %d", c.origin, state != nil, a.status, want)
 			}
+		}
+	}
+}
+
+// If this fails, the console loads three times the bytes, or a caller gets a file that it can't read.
+func TestConsoleFilesAreCompressed(t *testing.T) {
+	s := newSite(t)
+	for _, path := range []string{"/ui/", "/ui/main.js", "/ui/fencekv.js", "/ui/main.js"} {
+		plain := s.do("GET", path, "", "Accept-Encoding: gzip;q=0").is(200, "").has("Content-Encoding", "")
+		packed := s.do("GET", path, "", "Accept-Encoding: br, gzip").is(200, "").has("Content-Encoding", "gzip")
+		r, err := gzip.NewReader(strings.NewReader(packed.body))
+		if err != nil {
+			t.Fatal(path, err)
+		}
+		if got, err := io.ReadAll(r); string(got) != plain.body || err != nil {
+			t.Errorf("%s unpacks to %d bytes (%v), want its %d", path, len(got), err, len(plain.body))
 		}
 	}
 }

@@ -27,6 +27,10 @@ func (pageHandlers) getConsoleFile(w http.ResponseWriter, c *call.Call) error {
 	if err != nil {
 		return problem.New(wire.CodeRouteNotFound)
 	}
+	if acceptsGzip(c.Request) {
+		contents = console.Gzip(c.Arg, contents)
+		w.Header().Set("Content-Encoding", "gzip")
+	}
 	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("Content-Security-Policy", console.Policy)
 	// A site that opens the console must not keep a handle on its window.
@@ -34,6 +38,16 @@ func (pageHandlers) getConsoleFile(w http.ResponseWriter, c *call.Call) error {
 	w.Header().Set("Content-Length", strconv.Itoa(len(contents)))
 	call.SendBody(w, contents)
 	return nil
+}
+
+// acceptsGzip knows only the form without weights, which browsers send. All others get plain files.
+func acceptsGzip(r *http.Request) bool {
+	for encoding := range strings.SplitSeq(r.Header.Get("Accept-Encoding"), ",") {
+		if strings.TrimSpace(encoding) == "gzip" {
+			return true
+		}
+	}
+	return false
 }
 
 // redirectToConsole adds the slash that people leave out.

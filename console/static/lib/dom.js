@@ -1,5 +1,7 @@
 // Builds and updates elements. Strings always become text, so stored data can't become markup.
 
+const LEFT_OUT = [undefined, null, false, ""];
+
 const handlers = new WeakMap(); // element -> names of its on… properties
 const usedUp = new WeakSet(); // the nodes from which render has updated older ones
 
@@ -40,10 +42,15 @@ function identity(node) {
 }
 
 function update(old, next) {
-  if (usedUp.has(next)) reportError(new Error(`This was drawn twice: ${next.textContent}`));
-  usedUp.add(next);
+  takeHandlers(old, next);
   if (old.nodeType === Node.TEXT_NODE) {
     if (old.data !== next.data) old.data = next.data;
+    return;
+  }
+  // Most polls change little, and the browser compares much faster than we do. See BenchmarkPages.
+  if (old.isEqualNode(next)) {
+    const [kept, built] = [old.querySelectorAll("*"), next.querySelectorAll("*")];
+    for (let i = 0; i < kept.length; i++) takeHandlers(kept[i], built[i]);
     return;
   }
   for (const name of old.getAttributeNames()) {
@@ -54,9 +61,15 @@ function update(old, next) {
     if (name === "style") old.style.cssText = value; // the policy forbids setting the attribute
     else old.setAttribute(name, value);
   }
+  render(old, [...next.childNodes]);
+}
+
+function takeHandlers(old, next) {
+  if (usedUp.has(next)) reportError(new Error(`This was drawn twice: ${next.textContent}`));
+  usedUp.add(next);
+  if (!handlers.has(old) && !handlers.has(next)) return;
   for (const name of handlerNames(old, next)) old[name] = next[name];
   handlers.set(old, handlers.get(next));
-  render(old, [...next.childNodes]);
 }
 
 function handlerNames(...elements) {
@@ -78,15 +91,22 @@ function fill(element, content) {
       element.setAttribute(name, value);
     }
   }
-  for (const node of nodesOf(content)) element.append(node);
+  for (const part of partsOf(content)) element.append(part);
   return element;
 }
 
 function nodesOf(children) {
-  return children
-    .flat(Infinity)
-    .filter((child) => ![undefined, null, false, ""].includes(child))
-    .map((child) => (child instanceof Node ? child : new Text(reveal(String(child)))));
+  return partsOf(children).map((part) => (part instanceof Node ? part : new Text(part)));
+}
+
+// Returns a flat list of nodes and strings.
+function partsOf(children, parts = []) {
+  for (const child of children) {
+    if (Array.isArray(child)) partsOf(child, parts);
+    else if (child instanceof Node) parts.push(child);
+    else if (!LEFT_OUT.includes(child)) parts.push(reveal(String(child)));
+  }
+  return parts;
 }
 
 /**

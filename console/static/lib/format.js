@@ -53,8 +53,9 @@ export function moment(at) {
 /** Returns the local date, with the year unless it is this one. */
 export function day(at) {
   const date = new Date(at);
-  const year = date.getFullYear() === new Date().getFullYear() ? undefined : "numeric";
-  return date.toLocaleDateString("en-US", { year, month: "short", day: "numeric" });
+  const year = date.getFullYear() === new Date().getFullYear() ? "" : `, ${date.getFullYear()}`;
+  const month = date.toDateString().slice(4, 7); // toLocaleDateString is far slower
+  return `${month} ${date.getDate()}${year}`;
 }
 
 export function clock(at) {

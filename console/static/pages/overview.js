@@ -24,6 +24,7 @@ const PROGRESS = {
 export function mount(root, context) {
   const view = h("div", { class: "stack" });
   const recent = recentChanges(context);
+  const unfolded = new Set(); // the lists whose further findings the user has opened
   const checks = checksFor(context, refresh).map((check) =>
     ({ ...check, progress: "pending", findings: /** @type {any[]} */ ([]), text: "", at: 0 }));
   const polls = checks.map((check) => context.poll(() => run(check), pacedBy(check.everyMs, 10)));
@@ -63,13 +64,31 @@ export function mount(root, context) {
     render(view,
       h("section", { class: "card attention", "data-key": "attention" },
         h("h2", { class: `verdict padded ${tone}`, role: "status" }, title),
-        findingList(problems),
+        findingList("attention", problems),
         h("ul", { class: "checks", "data-key": "checks" }, checks.map(checkItem))),
       Object.entries(SECTIONS).map(([section, heading]) => {
         const own = findings.filter((finding) => finding.section === section);
         return own.length > 0 && h("section", { class: "card", "data-key": section },
-          h("h2", { class: "padded" }, heading), findingList(own));
+          h("h2", { class: "padded" }, heading), findingList(section, own));
       }));
+  }
+
+  // Each poll draws the page, so hundreds of findings are built only if somebody looks at them.
+  function findingList(name, findings) {
+    const list = (some) => h("ul", { class: "findings" }, some.map(findingItem));
+    const folded = findings.slice(MAX_UNFOLDED);
+    const ontoggle = ({ currentTarget }) => {
+      if (currentTarget.open) unfolded.add(name);
+      else unfolded.delete(name);
+      draw();
+    };
+    if (folded.length === 0) unfolded.delete(name);
+    return [
+      list(findings.slice(0, MAX_UNFOLDED)),
+      folded.length > 0 && h("details", { ontoggle },
+        h("summary", { class: "padded" }, `${count(folded.length)} more`),
+        unfolded.has(name) && list(folded)),
+    ];
   }
 }
 
@@ -101,16 +120,6 @@ function checkItem({ name, progress, findings, text, at }) {
     h("div", { class: "row" }, h("h3", name),
       found ? badge(plural(problems.length, "problem"), tone) : badge(...PROGRESS[progress])),
     h("p", { class: "muted small" }, text, at > 0 && [h("br"), `Checked at ${time(at)}`]));
-}
-
-function findingList(findings) {
-  const list = (some) => h("ul", { class: "findings" }, some.map(findingItem));
-  const folded = findings.slice(MAX_UNFOLDED);
-  return [
-    list(findings.slice(0, MAX_UNFOLDED)),
-    folded.length > 0 && h("details",
-      h("summary", { class: "padded" }, `${count(folded.length)} more`), list(folded)),
-  ];
 }
 
 function findingItem({ id, tone, label, title, link, details, actions }) {

@@ -1,12 +1,13 @@
 // The requests that the store refused, and the lookup of a request ID.
 
 import { h, render } from "../lib/dom.js";
+import { day } from "../lib/format.js";
 import { isHidden } from "../lib/internal.js";
 import { replaceParams } from "../lib/router.js";
 import { badge, emptyState, pageHeader } from "../lib/ui.js";
 import { filterForm, queryOf } from "./refusals/filters.js";
 import { requestLookup } from "./refusals/lookup.js";
-import { Holders, readDecisions } from "./refusals/record.js";
+import { DecisionPages, Holders } from "./refusals/record.js";
 import { refusalRow } from "./refusals/row.js";
 
 const PAGE = 50;
@@ -20,6 +21,7 @@ export function mount(root, context) {
     return;
   }
   const holders = new Holders(context);
+  const record = new DecisionPages(client);
   const lookup = requestLookup(context, holders);
   const filters = filterForm(params, () => {
     replaceParams(filters.values());
@@ -30,6 +32,7 @@ export function mount(root, context) {
     h("p", { class: "padded muted loading" }, "Loading…"));
   let wanted = { filter: filters.values(), cursors: [] }; // the last cursor begins the page
   let drawn;
+  let drawnRows; // all that the rows on screen depend on
 
   // On a narrow screen, the lookup comes after the list.
   const jump = h("button", { class: "to-lookup", onclick: lookup.focus }, "Look up a request");
@@ -67,21 +70,28 @@ export function mount(root, context) {
     if (resource && !rights.can("read", resource)) {
       const hint = `You may read ${rights.scopes().join(", ")}`;
       render(list, emptyState("You may not read this resource", hint));
+      drawnRows = undefined;
       return;
     }
     const query = { ...filter, outcome: "refused", before: asked.cursors.at(-1), limit: PAGE };
-    const page = await readDecisions(client, resource ? [resource] : rights.scopes(), query);
+    const page = await record.read(resource ? [resource] : rights.scopes(), query);
     const shown = page.decisions.filter((d) => !isHidden(d.key ?? d.resource, resource));
-    const hidden = page.decisions.length - shown.length;
     const names = await holders.find(shown);
     if (asked !== wanted || isPaused()) return;
+    const rows = JSON.stringify([asked, page, names, day(Date.now())]);
     drawn = asked;
+    if (rows !== drawnRows) draw(page, shown, names);
+    drawnRows = rows;
+    drawState();
+  }
+
+  function draw(page, shown, names) {
+    const hidden = page.decisions.length - shown.length;
     render(list,
       shown.map((d, i) => refusalRow(d, names[i], { rights, lookUp: lookup.run })),
-      page.decisions.length === 0 && nothingFound(asked.filter),
+      page.decisions.length === 0 && nothingFound(drawn.filter),
       hidden > 0 && h("p", { class: "padded muted" }, `And ${hidden} for internal keys and locks.`),
-      pager(asked.cursors, page.next));
-    drawState();
+      pager(drawn.cursors, page.next));
   }
 
   function pager(cursors, next) {

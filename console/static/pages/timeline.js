@@ -1,6 +1,7 @@
 // The fencing timeline of one resource. Without a resource, it lists those worth a look.
 
 import { h, render } from "../lib/dom.js";
+import { pacedBy } from "../lib/poll.js";
 import { navigate } from "../lib/router.js";
 import { pageHeader } from "../lib/ui.js";
 import { HistoryView } from "./timeline/history.js";
@@ -21,7 +22,7 @@ export function mount(root, context) {
     const asked = query;
     const answer = await view.load(asked);
     if (asked === query) view.show(answer);
-  });
+  }, pacedBy(1000, 10)); // the node sorts the whole history of a resource for each page
   story.onstep = refresh;
   addEventListener("resize", () => view.resize?.(), { signal: context.signal });
 

@@ -14,7 +14,7 @@ import { when } from "../../lib/ui.js";
 import { expiryText, lastUse, readExpiries } from "../cluster/expiries.js";
 import { verdictOf } from "../cluster/health.js";
 import { limitsOf, NEARLY_FULL } from "../keys/quotas.js";
-import { Holders, readDecisions } from "../refusals/record.js";
+import { DecisionPages, Holders } from "../refusals/record.js";
 import { senderName } from "../refusals/wording.js";
 import { treeFindings } from "./trees.js";
 
@@ -24,9 +24,10 @@ const WARN_BEFORE_MS = 14 * 86_400_000; // as the node does
 
 export function checksFor(context, refresh) {
   const holders = new Holders(context);
+  const record = new DecisionPages(context.client);
   const ifConfirmed = (read) => () => context.rights.unconfirmed
     ? { progress: "failed", text: "This node can't check your rights without a leader." }
-    : read({ ...context, holders, refresh });
+    : read({ ...context, holders, record, refresh });
   return [
     { name: "Cluster", everyMs: 3000, read: () => checkCluster(context) },
     { name: "Changes", everyMs: 2000, read: ifConfirmed(checkChanges) },
@@ -67,11 +68,11 @@ async function checkChanges(context) {
     cut && `Only the worst ${count(trees.length)} are shown.`, only(rights.scopes()));
 }
 
-async function checkLateWrites({ client, rights, signal, holders }) {
+async function checkLateWrites({ rights, signal, holders, record }) {
   const scopes = rights.scopes().slice(0, MAX_SCOPES);
   if (scopes.length === 0) return denied("read");
   const filter = { late: true, since: "1h" };
-  const page = await readDecisions(client, scopes, { ...filter, limit: MAX_LATE_WRITES, signal });
+  const page = await record.read(scopes, { ...filter, limit: MAX_LATE_WRITES, signal });
   const keyOf = (decision) => decision.key ?? decision.resource;
   const late = page.decisions.filter((d) => !isHidden(keyOf(d)));
   const newest = late.filter((d) => d === late.find((other) => keyOf(other) === keyOf(d)));

@@ -6,16 +6,20 @@ import { time } from "../../lib/format.js";
 import { isHidden } from "../../lib/internal.js";
 import { href } from "../../lib/router.js";
 import { badge, emptyState } from "../../lib/ui.js";
+import { DecisionPages } from "../refusals/record.js";
 
 const MAX_SCOPES = 8;
 const MAX_ROWS = 12;
+const PAGE = 100;
 
 export class Overview {
   resource = "";
   #more = false; // the record has older events than those that were read
+  #record;
 
   constructor(root, context) {
     Object.assign(this, { root, context });
+    this.#record = new DecisionPages(context.client);
   }
 
   async load() {
@@ -25,12 +29,13 @@ export class Overview {
   }
 
   async #newest(filter) {
-    const { client, rights, signal } = this.context;
+    const { rights, signal } = this.context;
     const found = [];
     for (const resource of rights.scopes().slice(0, MAX_SCOPES)) {
-      const page = await client.decisions({ ...filter, resource, consistency: "stale", signal });
+      const query = { ...filter, resource, limit: PAGE, consistency: "stale", signal };
+      const page = await this.#record.readOne(query);
       found.push(...page.decisions.filter((d) => !isHidden(d.key ?? d.resource)));
-      this.#more ||= Boolean(page.next);
+      this.#more ||= page.more;
     }
     return found.sort((a, b) => b.seq - a.seq);
   }
