@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 	"strings"
+	"sync/atomic"
 )
 
 // keyTree is a B+ tree of the keys that exist. Copies share what is unchanged.
@@ -21,6 +22,8 @@ type keyNode struct {
 	generation uint64 // of the tree that may change the node in place
 	entries    []keyed[storedEntry]
 	children   []keyed[*keyNode]
+
+	totals atomic.Pointer[keyTotals] // nil until somebody asks, and after each change; see key_totals.go
 }
 
 type keyed[V any] struct {
@@ -126,10 +129,12 @@ func (t *keyTree) removeUnder(n *keyNode, key string) (old storedEntry) {
 	return old
 }
 
-// edit returns the node at a place, after replacing it with a copy if other trees share it.
+// edit returns the node at a place for a change, after replacing it with a copy if other trees share it.
 func (t *keyTree) edit(place **keyNode) *keyNode {
 	if n := *place; n.generation != t.generation {
-		*place = &keyNode{t.generation, slices.Clone(n.entries), slices.Clone(n.children)}
+		*place = &keyNode{generation: t.generation, entries: slices.Clone(n.entries), children: slices.Clone(n.children)}
+	} else if n.totals.Load() != nil {
+		n.totals.Store(nil)
 	}
 	return *place
 }
@@ -192,7 +197,9 @@ func (n *keyNode) splitIfFull(i int) {
 // joinWithNext makes one node of child i and the next, or two of equal size. No other tree may share n.
 func (n *keyNode) joinWithNext(i int) {
 	left, right := n.children[i].value, n.children[i+1].value
-	n.children[i].value = &keyNode{n.generation, slices.Concat(left.entries, right.entries), slices.Concat(left.children, right.children)}
+	n.children[i].value = &keyNode{
+		generation: n.generation, entries: slices.Concat(left.entries, right.entries), children: slices.Concat(left.children, right.children),
+	}
 	n.children = slices.Delete(n.children, i+1, i+2)
 	n.splitIfFull(i)
 }

@@ -115,20 +115,16 @@ func (s *State) TreeSum(trees []SchemaTree) uint64 {
 		e.Uint(Level4)
 	}
 	for _, t := range trees {
-		var schema, keys, newest uint64
+		var schema uint64
 		if entry, exists := s.entries.Get(t.Schema); exists {
 			schema = entry.Now.Revision
 		}
-		for entry := range s.entries.withPrefix(t.Prefix, "", toScan) {
-			if !entry.Now.Leased || s.level < Level3 {
-				keys, newest = keys+1, max(newest, entry.Now.Revision)
-			}
-		}
+		totals := s.TreeTotals(t.Prefix)
 		e.String(t.Prefix)
 		e.String(t.Schema)
 		e.Uint(schema)
-		e.Uint(keys)
-		e.Uint(newest)
+		e.Uint(uint64(totals.Keys))
+		e.Uint(totals.Newest)
 	}
 	sum := sha256.Sum256(e.Bytes)
 	return binary.BigEndian.Uint64(sum[:]) | 1

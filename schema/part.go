@@ -2,6 +2,7 @@ package schema
 
 import (
 	"errors"
+	"iter"
 	"slices"
 	"strings"
 
@@ -72,17 +73,24 @@ func hasOtherKey(state *fsm.State, folder, key string) bool {
 // hasSlashInName reports whether the kind of a key under folder joins some of its slashes, before or after the
 // change. That can move other keys, see doc.Sections.
 func (d *document) hasSlashInName(state *fsm.State, folder string) bool {
-	for e := range state.TreeEntries(folder) {
-		if strings.Contains(e.Now.Kind, "/") {
-			return true
-		}
+	if state.TreeTotals(folder).SlashInKinds {
+		return true
 	}
 	put := d.change.puts[d.change.keys[0]]
 	return put != nil && strings.Contains(keyOf(state, d.change.op, put).Kind, "/")
 }
 
-// has reports whether the key with this name is in p.
-func (p *part) has(name string) bool { return p == nil || isAtOrUnder(name, p.field) }
+// entries yields the keys that p has in the tree with this prefix, in order.
+func (p *part) entries(state *fsm.State, prefix string) iter.Seq[*fsm.Entry] {
+	if p == nil {
+		return state.TreeEntries(prefix)
+	}
+	return func(yield func(*fsm.Entry) bool) {
+		if e := state.Entry(prefix + p.field); e == nil || e.Now.Deleted || yield(e) {
+			state.TreeEntries(prefix + p.field + "/")(yield)
+		}
+	}
+}
 
 func isAtOrUnder(name, field string) bool {
 	rest, found := strings.CutPrefix(name, field)

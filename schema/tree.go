@@ -38,11 +38,18 @@ func changeOf(op fsm.Op) *change {
 }
 
 func (c *change) has(key string) bool {
-	if len(c.keys) == 1 { // load asks for each key of a tree
-		return key == c.keys[0]
-	}
 	_, has := c.puts[key]
 	return has
+}
+
+// keysUnder returns those of the keys that start with prefix.
+func (c *change) keysUnder(prefix string) []string {
+	first, _ := slices.BinarySearch(c.keys, prefix)
+	end := first
+	for end < len(c.keys) && strings.HasPrefix(c.keys[end], prefix) {
+		end++
+	}
+	return c.keys[first:end]
 }
 
 // schemaOf returns the schema that tree has after c.
@@ -73,7 +80,8 @@ func (c *Checker) checkTree(work *budget, state *fsm.State, change *change, tree
 	schema := change.schemaOf(state, tree)
 	refusal.Revision = schema.Now.Revision
 	d := &document{prefix: tree.Prefix, change: change, records: state.Level() >= fsm.Level3, work: work}
-	if _, isTxn := change.op.(*fsm.Txn); !isTxn && !change.has(tree.Schema) {
+	// Below Level3, the key of a lease refuses a write anywhere in its tree.
+	if _, isTxn := change.op.(*fsm.Txn); !isTxn && !change.has(tree.Schema) && state.Level() >= fsm.Level3 {
 		// After an error, the whole tree is compared, which reports it.
 		_ = c.validators.use(work.ctx, func(v *validator) error {
 			loaded, err := v.load(schema, work)
@@ -145,43 +153,58 @@ func (v *validator) validateTree(e *fsm.Entry, d *document) error {
 // isEmpty reports whether the tree has no keys after its change. One with a part has others.
 func (d *document) isEmpty() bool { return len(d.keys) == 0 && d.part == nil }
 
-// load adds the keys that the part has after the change. The limits count those of the whole tree.
+// load adds the keys that the part has after the change, unless the whole tree would exceed its limits.
 func (d *document) load(state *fsm.State) {
-	change, keys, bytes := d.change, 0, 0
+	if !d.isWithinLimits(state) {
+		d.report(Violation{Key: d.prefix, Message: fmt.Sprintf("has more than %d keys or %d MiB, the limit for a tree with a schema", maxTreeKeys, maxTreeBytes>>20)})
+		return
+	}
 	d.jobs = map[string]bool{}
-	add := func(key string, k doc.Key) bool {
-		keys, bytes = keys+1, bytes+len(key)+len(k.Data)+len(k.ContentType)
-		if keys > maxTreeKeys || bytes > maxTreeBytes {
-			d.report(Violation{Key: d.prefix, Message: fmt.Sprintf("has more than %d keys or %d MiB, the limit for a tree with a schema", maxTreeKeys, maxTreeBytes>>20)})
-			return false
-		}
+	add := func(key string, k doc.Key) {
 		if state.Level() < fsm.Level3 && state.LeaseOfKey(key) != nil {
 			d.report(leaseViolation(key))
 		}
-		if k.Name = key[len(d.prefix):]; !d.part.has(k.Name) {
-			return true
-		}
+		k.Name = key[len(d.prefix):]
 		d.keys = append(d.keys, k)
 		if isJobRecord(state, k.ContentType) {
 			d.jobs[k.Name] = true
 		}
-		return true
 	}
-	for e := range state.TreeEntries(d.prefix) {
+	for e := range d.part.entries(state, d.prefix) {
 		switch {
-		case change.has(e.Key):
-		case e.Now.Leased && state.Level() >= fsm.Level3:
+		case d.change.has(e.Key):
+		case isLeased(state, e):
 			d.leased = append(d.leased, e.Key)
-		case !add(e.Key, doc.Key{Data: e.Now.Data, ContentType: e.Now.ContentType, Kind: e.Now.Kind}):
-			return
+		default:
+			add(e.Key, doc.Key{Data: e.Now.Data, ContentType: e.Now.ContentType, Kind: e.Now.Kind})
 		}
 	}
-	first, _ := slices.BinarySearch(change.keys, d.prefix)
-	for _, key := range change.keys[first:] {
-		if put := change.puts[key]; !strings.HasPrefix(key, d.prefix) || put != nil && !add(key, keyOf(state, change.op, put)) {
-			return
+	for _, key := range d.change.keysUnder(d.prefix) {
+		if put := d.change.puts[key]; put != nil {
+			add(key, keyOf(state, d.change.op, put))
 		}
 	}
+}
+
+// isWithinLimits reports whether the tree is small enough after the change.
+func (d *document) isWithinLimits(state *fsm.State) bool {
+	before := state.TreeTotals(d.prefix)
+	keys, bytes := before.Keys, before.Bytes
+	for _, key := range d.change.keysUnder(d.prefix) {
+		if old := state.Entry(key); old != nil && !old.Now.Deleted && !isLeased(state, old) {
+			keys, bytes = keys-1, bytes-len(key)-len(old.Now.Data)-len(old.Now.ContentType)
+		}
+		if put := d.change.puts[key]; put != nil {
+			k := keyOf(state, d.change.op, put)
+			keys, bytes = keys+1, bytes+len(key)+len(k.Data)+len(k.ContentType)
+		}
+	}
+	return keys <= maxTreeKeys && bytes <= maxTreeBytes
+}
+
+// isLeased reports whether e is no part of its tree, because it expires.
+func isLeased(state *fsm.State, e *fsm.Entry) bool {
+	return e.Now.Leased && state.Level() >= fsm.Level3
 }
 
 // checkTreeLevel refuses a new tree schema that the store would not enforce.
