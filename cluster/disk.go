@@ -18,6 +18,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/fsm/codec"
+	"github.com/fencekv/fencekv/internal/sys/coarse"
 	"github.com/fencekv/fencekv/internal/sys/platform"
 	"github.com/fencekv/fencekv/internal/trouble"
 )
@@ -163,7 +164,7 @@ func (g *diskGuard) run() {
 		select {
 		case <-g.alarm:
 			alarmed = true
-		case <-g.life.After(time.Second):
+		case <-g.life.After(coarse.Wait(time.Second)):
 			alarmed = false
 		case <-g.life.Ctx.Done():
 			return

@@ -23,8 +23,8 @@ func TestIdleLeaderRests(t *testing.T) {
 			return false
 		})()
 		time.Sleep(5 * time.Second)
-		if each := calls.Load() / 5 / 2; each < 3 || each > 6 {
-			t.Errorf("each follower gets %d empty calls a second, want 3 to 6", each)
+		if each := calls.Load() / 2; each < 4 || each > 10 {
+			t.Errorf("each follower gets %d empty calls in 5 s, want 4 to 10", each)
 		}
 		if _, now := w.raftLeader(); now != term {
 			t.Errorf("the term has risen from %d to %d", term, now)

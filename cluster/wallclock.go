@@ -32,7 +32,7 @@ type clockWatch struct {
 }
 
 func (w *clockWatch) run(life *lifetime.Lifetime) {
-	for w.compare(); life.Pause(time.Second); {
+	for w.compare(); life.PauseAbout(time.Second); {
 		w.compare()
 	}
 }

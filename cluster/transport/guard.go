@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"github.com/fencekv/fencekv/internal/sys/coarse"
 )
 
 // How long a connection may be silent while an answer is due.
@@ -174,7 +176,7 @@ func (c *guardedConn) isDead() bool {
 func (c *guardedConn) staysSilent(reads uint64, d time.Duration) bool {
 	for ; d > 0; d -= silenceStep {
 		select {
-		case <-time.After(min(d, silenceStep)):
+		case <-time.After(coarse.Wait(min(d, silenceStep))):
 		case <-c.ctx.Done():
 			return false
 		}

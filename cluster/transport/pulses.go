@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/fencekv/fencekv/internal/sys/coarse"
 )
 
 // Raft gives each call a deadline, and repeats the call unchanged if it misses that. On a thin line or a slow
@@ -147,7 +149,7 @@ func (s *acceptedStream) sendPulse() {
 		return
 	}
 	if _, err := s.memberConn.Write([]byte{pulse}); err == nil {
-		s.timer.Reset(pulseEvery)
+		s.timer.Reset(coarse.Wait(pulseEvery))
 	}
 }
 
@@ -165,7 +167,7 @@ func (s *acceptedStream) Read(b []byte) (int, error) {
 		_ = s.Close() // Raft reads again after an error, and would wait again
 		s.port.noteHangUp(s.id)
 	} else if !s.receiving.Swap(true) {
-		s.timer.Reset(pulseEvery)
+		s.timer.Reset(coarse.Wait(pulseEvery))
 	}
 	return n, err
 }

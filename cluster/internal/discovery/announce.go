@@ -94,7 +94,7 @@ func (a *Announcer) Run() {
 		for _, id := range a.announceTo(others, roster.EncodeMember(own)) {
 			told[id] = true
 		}
-		if !a.Life.Pause(lookEvery) {
+		if !a.Life.PauseAbout(lookEvery) {
 			return
 		}
 	}

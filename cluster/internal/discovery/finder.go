@@ -32,7 +32,7 @@ type Finder struct {
 
 // Run searches until the node stops.
 func (f *Finder) Run() {
-	for f.Life.Pause(lookEvery) {
+	for f.Life.PauseAbout(lookEvery) {
 		if f.Members.HasLeader() {
 			f.Peers.Settle()
 			continue

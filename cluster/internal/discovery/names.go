@@ -33,7 +33,7 @@ type Names struct {
 func (n *Names) Run() {
 	var known []string
 	var due time.Time
-	for running := true; running; running = n.Life.Pause(time.Second) {
+	for running := true; running; running = n.Life.PauseAbout(time.Second) {
 		var addresses []string
 		for _, s := range n.Members.Servers() {
 			if s.ID != n.Members.Self {

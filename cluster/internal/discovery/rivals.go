@@ -90,7 +90,7 @@ func (r *Rivals) Run() {
 		if r.unsaved {
 			r.unsaved = r.known.Save(r.Stable) != nil // only a full disk leaves the node running
 		}
-		if !r.Life.Pause(askConfiguredEvery) {
+		if !r.Life.PauseAbout(askConfiguredEvery) {
 			return
 		}
 	}

@@ -37,7 +37,7 @@ func (u *VoterURLs) known() map[raftfix.ServerID]string {
 
 // Run asks at each new URL who answers there.
 func (u *VoterURLs) Run() {
-	for u.Life.Pause(time.Second) {
+	for u.Life.PauseAbout(time.Second) {
 		known := u.known()
 		next := make(map[raftfix.ServerID]string, len(known))
 		head := u.Store.Head.Load()

@@ -62,7 +62,7 @@ func (c *Clocks) Run() {
 	var origin time.Time
 	var due time.Duration
 	var led bool
-	for c.Life.Pause(lookForJumpEvery) {
+	for c.Life.PauseAbout(lookForJumpEvery) {
 		hasJumped := c.origin().Sub(origin).Abs() > time.Second
 		if hasJumped { // somebody may have set it right
 			c.agreedOrigin.Store(nil)

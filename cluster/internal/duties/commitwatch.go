@@ -46,7 +46,7 @@ func (w *CommitWatch) Run() {
 	var stall, withoutWork time.Duration
 	var work workSigns
 	limit, gaveWayAt := workLimit, uint64(0)
-	for w.Life.Pause(commitCheckEvery) {
+	for w.Life.PauseAbout(commitCheckEvery) {
 		term, working := w.Members.Running().CurrentTerm(), work.check(w)
 		stall, withoutWork = stall+commitCheckEvery, withoutWork+commitCheckEvery
 		if !w.awaitsCommit() {

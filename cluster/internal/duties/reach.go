@@ -31,7 +31,7 @@ type Reach struct {
 
 // Run checks until this leadership ends.
 func (r *Reach) Run(lead *roster.Leadership) {
-	for failed := 0; r.Life.Pause(reachEvery) && r.Members.Lead.Load() == lead; {
+	for failed := 0; r.Life.PauseAbout(reachEvery) && r.Members.Lead.Load() == lead; {
 		if failed++; !r.othersAreBetter() {
 			failed = 0
 		} else if failed == reachChecks {

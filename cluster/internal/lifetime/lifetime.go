@@ -6,6 +6,8 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"github.com/fencekv/fencekv/internal/sys/coarse"
 )
 
 // Lifetime runs the goroutines of a node and tells them when to end. A node stops in three steps,
@@ -68,6 +70,9 @@ func (l *Lifetime) Pause(d time.Duration) bool {
 		return true
 	}
 }
+
+// PauseAbout is Pause for a regular check. It shares its wake-up with the others, see package coarse.
+func (l *Lifetime) PauseAbout(d time.Duration) bool { return l.Pause(coarse.Wait(d)) }
 
 // UntilDown runs task and reports whether it finished. It gives up when Raft shuts down, because
 // Raft then never answers the calls still in its queue.

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fencekv/fencekv/internal/sys/coarse"
 )
 
 // pulseEvery is well below the silence after which package transport suspects a connection.
@@ -95,7 +97,7 @@ func (in *inbox) takeJoined() (q *raft.AppendEntriesRequest, calls int) {
 // respond gives Raft one call at a time, and sends pulses while any is open.
 func (in *inbox) respond() {
 	defer in.conn.Close()
-	pulses := time.NewTicker(pulseEvery)
+	pulses := time.NewTimer(coarse.Wait(pulseEvery))
 	defer pulses.Stop()
 	var (
 		responses = make(chan raft.RPCResponse, 1)
@@ -119,6 +121,7 @@ func (in *inbox) respond() {
 			in.open.Add(-int64(calls))
 			arrived = in.arrived
 		case <-pulses.C:
+			pulses.Reset(coarse.Wait(pulseEvery))
 			if in.open.Load() > 0 && writeResponse(in.conn, 0) != nil {
 				return
 			}

@@ -119,7 +119,7 @@ var errLogReplaced = errors.New("a snapshot has replaced log entries that raft s
 // look how long its log is. The same happens if it has removed conflicting entries, and the disk is too
 // full for the new ones.
 func (g *Raft) WatchLog() {
-	for before, ticks := uint64(0), 0; g.cfg.Life.Pause(time.Second); ticks++ {
+	for before, ticks := uint64(0), 0; g.cfg.Life.PauseAbout(time.Second); ticks++ {
 		last := g.RemovedEntry()
 		if last == 0 || last != before { // once may be in the middle of a change
 			before, ticks = last, 0

@@ -27,7 +27,7 @@ func watchMainLoop(r *raft.Raft, watch *storage.Watchdog, life *lifetime.Lifetim
 		// GetConfiguration do not pass through the loop.
 		_ = r.BootstrapCluster(raft.Configuration{}).Error()
 		answered.End()
-		if !life.Pause(questionEvery) {
+		if !life.PauseAbout(questionEvery) {
 			return
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -35,6 +36,7 @@ type pipeline struct {
 	work      chan struct{} // wakes run; holds one
 	responded chan struct{} // wakes await; holds one
 	stirred   chan struct{} // wakes rest; holds one
+	beaten    atomic.Bool   // the member has answered a heartbeat since rest last looked
 
 	// Guarded by mu.
 	mu        sync.Mutex

@@ -4,11 +4,17 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fencekv/fencekv/internal/sys/coarse"
 )
 
-// restsPerTimeout is how many empty calls a member gets in a heartbeat timeout, at most. They keep the leader in
-// office if the connection for heartbeats stalls.
-const restsPerTimeout = 3
+const (
+	// looksPerTimeout is how often in a heartbeat timeout a rest checks that the member still answers heartbeats. Empty
+	// calls keep the leader in office if the connection for those stalls.
+	looksPerTimeout = 5
+	// looksPerRest ends a rest in any case, because only a call shows that a pipeline has died silently.
+	looksPerRest = 2 * looksPerTimeout
+)
 
 // rest holds back an empty call that would tell the member nothing. Raft makes one every few round trips to announce
 // commits, which a pipeline does by itself. Those calls were half the work of an idle cluster, see make bench NAME=idle.
@@ -23,15 +29,26 @@ func (p *pipeline) rest(q *raft.AppendEntriesRequest) (needless bool) {
 	if !p.mayRest(q) {
 		return false
 	}
-	end := time.NewTimer(p.node.cfg.Heartbeat / restsPerTimeout)
-	defer end.Stop()
-	select {
-	case <-p.stirred:
-		return p.node.pipelines.lastOffered.Load() > q.PrevLogEntry
-	case <-end.C:
-	case <-p.ctx.Done():
+	for range looksPerRest {
+		select {
+		case <-p.stirred:
+			return p.node.pipelines.lastOffered.Load() > q.PrevLogEntry
+		case <-p.ctx.Done():
+			return false
+		case <-time.After(coarse.Wait(p.node.cfg.Heartbeat / looksPerTimeout)):
+		}
+		if !p.beaten.Swap(false) || p.check() != nil {
+			break
+		}
 	}
 	return false
+}
+
+// noteHeartbeat notes that a member has answered a heartbeat.
+func (ps *pipelines) noteHeartbeat(id raft.ServerID, term uint64) {
+	if p := ps.of(id, term); p != nil {
+		p.beaten.Store(true)
+	}
 }
 
 // mayRest reports whether the member has confirmed the whole log, that is committed, and no transfer counts the calls.

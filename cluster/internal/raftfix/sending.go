@@ -36,7 +36,11 @@ func (g *Raft) checkLeads(term uint64) error {
 // AppendEntries implements raft.Transport.
 func (t *guardedTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 	if isHeartbeat(q) {
-		return t.sendEntries(id, to, q, a)
+		err := t.sendEntries(id, to, q, a)
+		if err == nil && a.Success {
+			t.node.pipelines.noteHeartbeat(id, q.Term)
+		}
+		return err
 	}
 	err := t.replicate(id, to, q, a)
 	return t.retries.delay(raft.Server{ID: id, Address: to}, q.Term, err, func() { q.Entries = nil })
