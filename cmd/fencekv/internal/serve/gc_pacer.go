@@ -7,8 +7,8 @@ import (
 )
 
 // Go returns free memory slowly, and Linux fills the holes in huge pages again. So a node that has
-// become calm shrinks its heap once. It may still be at work then, so it can shrink again when it
-// comes to rest. make bench NAME=footprint shows the effect.
+// become calm shrinks its heap, and again whenever it has memory to spare. If it comes to rest soon
+// after that, it shrinks once more. make bench NAME=footprint shows the effect.
 const (
 	calmTime    = 10 * time.Second // below busyRate, before a node counts as calm
 	restRate    = busyRate / 8     // a node that stays below it for calmTime is at rest
@@ -88,9 +88,10 @@ func (p *pacer) adjust(stats heapStats) {
 	}
 	peak := max(rate, slices.Max(p.recent))
 	calm, atRest := peak < busyRate, peak < restRate
-	hasCalmed := calm && !p.shrunk && time.Since(p.shrunkAt) >= shrinkEvery
 	// The heap would soon grow back to its size at the next collection, so only more is spare.
-	hasSpare := stats.resident > stats.live*int64(100+p.percent)/100+leanGarbage
+	hasSpare := stats.resident > stats.live*int64(100+growthWith(stats, peak))/100+leanGarbage
+	mayGain := hasSpare || !p.shrunk // huge pages take more than the stats show
+	hasCalmed := calm && mayGain && time.Since(p.shrunkAt) >= shrinkEvery
 	hasRested := atRest && hasSpare && time.Since(p.restedAt) >= shrinkEvery
 	switch {
 	case p.shrunk && !calm:

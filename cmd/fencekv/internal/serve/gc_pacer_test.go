@@ -132,6 +132,18 @@ func TestPacerShrinksAtRest(t *testing.T) {
 	}
 }
 
+// If this fails, a node that never comes to rest keeps the memory of an earlier load. Plain HTTP reaches restRate with
+// a few hundred writes a second.
+func TestPacerShrinksUnderLighterLoad(t *testing.T) {
+	simulateHeap(t, largeStore, func(t *testing.T, h *simulatedHeap) {
+		h.allocate(30<<20, time.Minute)
+		h.allocate(6<<20, 15*time.Second)
+		if s := h.state(); s.resident > 115<<20 {
+			t.Errorf("the heap has %d MiB", s.resident>>20)
+		}
+	})
+}
+
 // If this fails, a node keeps returning memory that it needs again before its next collection.
 func TestPacerKeepsNeededMemory(t *testing.T) {
 	fleet := largeStore
