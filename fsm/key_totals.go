@@ -1,21 +1,32 @@
 package fsm
 
-import "strings"
+import (
+	"strings"
 
-// Each write under a tree schema needs the totals of its tree several times. So the nodes of a keyTree remember
-// theirs, and n writes to a tree don't cost n walks through all of it. See make bench NAME=import.
+	"github.com/fencekv/fencekv/fsm/codec"
+)
+
+// Each write under a tree schema needs the totals of its tree several times. So the nodes of a keyTree keep theirs,
+// and n writes to a tree don't cost n walks through all of it. See make bench NAME=import.
 
 // Totals describes the current values of some keys.
 type Totals struct {
-	Keys         int
-	Bytes        int    // of the keys, their data and their content types
-	Newest       uint64 // revision
-	SlashInKinds bool   // some Kind has one
+	Keys       int
+	Bytes      int    // of the keys, their data and their content types
+	SlashKinds int    // keys whose Kind has a slash
+	Newest     uint64 // revision
 }
 
 func (t *Totals) add(more Totals) {
-	t.Keys, t.Bytes, t.Newest = t.Keys+more.Keys, t.Bytes+more.Bytes, max(t.Newest, more.Newest)
-	t.SlashInKinds = t.SlashInKinds || more.SlashInKinds
+	t.Keys, t.Bytes, t.SlashKinds = t.Keys+more.Keys, t.Bytes+more.Bytes, t.SlashKinds+more.SlashKinds
+	t.Newest = max(t.Newest, more.Newest)
+}
+
+// replace adds one value and removes another. Either may be zero. It returns false if Newest is then unknown.
+func (t *Totals) replace(removed, added Totals) bool {
+	t.add(added)
+	t.add(Totals{Keys: -removed.Keys, Bytes: -removed.Bytes, SlashKinds: -removed.SlashKinds})
+	return removed.Keys == 0 || removed.Newest < t.Newest
 }
 
 // TreeTotals returns the totals of the keys that exist under prefix. From Level3 on, leased values don't count.
@@ -30,61 +41,82 @@ func (s *State) TreeTotals(prefix string) Totals {
 // keyTotals keeps leased values apart, so that it doesn't depend on the level.
 type keyTotals struct{ ordinary, leased Totals }
 
-func (t *keyTotals) addEntry(e *Entry) {
-	to := &t.ordinary
-	if e.Now.Leased {
-		to = &t.leased
+func (t *keyTotals) add(more keyTotals) {
+	t.ordinary.add(more.ordinary)
+	t.leased.add(more.leased)
+}
+
+// totals returns the totals of one key.
+func (s storedEntry) totals(key string) keyTotals {
+	var now Value
+	if s.isPacked() {
+		d := codec.NewDecoder(s.bytes())
+		d.Uint() // the age
+		now = unpackValue(d, s.attributes[0])
+	} else {
+		now = *s.entry(key).Now
 	}
-	to.add(Totals{
-		Keys: 1, Bytes: len(e.Key) + len(e.Now.Data) + len(e.Now.ContentType),
-		Newest: e.Now.Revision, SlashInKinds: strings.Contains(e.Now.Kind, "/"),
-	})
+	one := Totals{Keys: 1, Bytes: len(key) + len(now.Data) + len(now.ContentType), Newest: now.Revision}
+	if strings.Contains(now.Kind, "/") {
+		one.SlashKinds = 1
+	}
+	if now.Leased {
+		return keyTotals{leased: one}
+	}
+	return keyTotals{ordinary: one}
+}
+
+// totalsChange is what a put or a removal does to the totals of each node above its key.
+type totalsChange struct{ removed, added keyTotals }
+
+// updateTotals is called after n and the nodes under it have changed.
+func (n *keyNode) updateTotals(c *totalsChange) {
+	if !n.totals.ordinary.replace(c.removed.ordinary, c.added.ordinary) || !n.totals.leased.replace(c.removed.leased, c.added.leased) {
+		n.recount()
+	}
+}
+
+// recount takes the totals of n from its items.
+func (n *keyNode) recount() {
+	n.totals = keyTotals{}
+	for _, item := range n.entries {
+		n.totals.add(item.value.totals(item.key))
+	}
+	for _, child := range n.children {
+		n.totals.add(child.value.totals)
+	}
 }
 
 // totalsUnder returns the totals of the keys that start with prefix.
 func (t *keyTree) totalsUnder(prefix string) (sum keyTotals) {
 	if t.root != nil {
-		t.root.addTotals(&sum, prefix, &entryReader{use: toScan})
+		t.root.addTotals(&sum, prefix)
 	}
 	return sum
 }
 
-// addTotals adds the keys in n that start with prefix to sum. It reads only the leaves at both ends of them, and
-// those that have changed.
-func (n *keyNode) addTotals(sum *keyTotals, prefix string, reader *entryReader) {
+// addTotals adds the keys in n that start with prefix to sum. It reads only the leaves at both ends of them.
+func (n *keyNode) addTotals(sum *keyTotals, prefix string) {
 	if n.isLeaf() {
 		first, _ := n.placeOf(prefix)
 		for _, item := range n.entries[first:] {
 			if !strings.HasPrefix(item.key, prefix) {
 				break
 			}
-			sum.addEntry(reader.read(item.key, item.value))
+			sum.add(item.value.totals(item.key))
 		}
 		return
 	}
 	children := n.children[n.childFor(prefix):]
 	for i, child := range children {
 		isLast := i == len(children)-1 || !strings.HasPrefix(children[i+1].key, prefix)
-		if isAtEnd := i == 0 || isLast; isAtEnd && prefix != "" {
-			child.value.addTotals(sum, prefix, reader)
+		if i == 0 || isLast {
+			child.value.addTotals(sum, prefix)
 		} else {
-			whole := child.value.wholeTotals(reader)
-			sum.ordinary.add(whole.ordinary)
-			sum.leased.add(whole.leased)
+			sum.add(child.value.totals)
 		}
 		if isLast {
 			return
 		}
 	}
-}
-
-// wholeTotals returns the totals of all keys in n. Readers that share n may race to store them, but they agree.
-func (n *keyNode) wholeTotals(reader *entryReader) *keyTotals {
-	known := n.totals.Load()
-	if known == nil {
-		known = new(keyTotals)
-		n.addTotals(known, "", reader)
-		n.totals.Store(known)
-	}
-	return known
 }

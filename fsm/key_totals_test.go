@@ -12,7 +12,11 @@ func randomEntry(random *rand.Rand, key string, revision uint64) storedEntry {
 	if random.IntN(500) == 0 {
 		a.Kind = "string/1"
 	}
-	return wholeEntry(NewEntry(key, revision, Value{Attributes: a, Revision: revision, Data: make([]byte, random.IntN(9))}))
+	e := NewEntry(key, revision, Value{Attributes: a, Revision: revision, Data: make([]byte, random.IntN(9))})
+	if random.IntN(2) == 0 {
+		return new(packer).pack(e)
+	}
+	return wholeEntry(e)
 }
 
 func walkTotals(tree *keyTree, prefix string) (sum keyTotals) {
@@ -20,7 +24,7 @@ func walkTotals(tree *keyTree, prefix string) (sum keyTotals) {
 		if !strings.HasPrefix(key, prefix) {
 			return false
 		}
-		sum.addEntry(stored.entry(key))
+		sum.add(wholeEntry(stored.entry(key)).totals(key))
 		return true
 	})
 	return sum
@@ -42,7 +46,7 @@ func TestTotalsAgreeWithWalk(t *testing.T) {
 	for step := range steps {
 		key := fmt.Sprintf("%04d", order[step%keys])
 		if grows := step < steps/2; grows || random.IntN(10) == 0 {
-			tree.put(key, randomEntry(random, key, uint64(step+1)))
+			tree.put(key, randomEntry(random, key, uint64(1+random.IntN(step+1))))
 		} else {
 			tree.remove(key)
 		}
@@ -61,24 +65,19 @@ func TestTotalsAgreeWithWalk(t *testing.T) {
 }
 
 // If this fails, a batch under a tree schema takes time with the square of its lines.
-func TestTotalsReadOnlyEndsAndChanges(t *testing.T) {
-	random := rand.New(rand.NewPCG(5, 6))
+func TestTotalsReadOnlyTheEnds(t *testing.T) {
 	var tree keyTree
 	var entries []*Entry
 	for i := range 3_000 {
-		key := fmt.Sprintf("%04d", i)
-		stored := randomEntry(random, key, 1)
-		tree.put(key, stored)
-		entries = append(entries, stored.entry(key))
+		e := NewEntry(fmt.Sprintf("%04d", i), 1, Value{Attributes: &Attributes{}})
+		tree.put(e.Key, wholeEntry(e))
+		entries = append(entries, e)
 	}
-	before := tree.totalsUnder("1")
-	for _, e := range entries { // behind the tree's back, so each entry that is read again adds a byte
-		e.Now.Data = append(e.Now.Data, 0)
+	before := tree.totalsUnder("1").ordinary.Bytes
+	for _, e := range entries { // behind the tree's back, so each entry that is read adds a byte
+		e.Now.Data = []byte{0}
 	}
-	tree.put("1500", wholeEntry(entries[1500]))
-	after := tree.totalsUnder("1")
-	read := after.ordinary.Bytes + after.leased.Bytes - before.ordinary.Bytes - before.leased.Bytes
-	if read == 0 || read > 3*fullKeyNode {
-		t.Errorf("after one write, %d of 1000 entries were read again, want those of three leaves", read)
+	if read := tree.totalsUnder("1").ordinary.Bytes - before; read == 0 || read > 2*fullKeyNode {
+		t.Errorf("%d of 1000 entries were read, want those of two leaves", read)
 	}
 }

@@ -3,7 +3,6 @@ package fsm
 import (
 	"slices"
 	"strings"
-	"sync/atomic"
 )
 
 // keyTree is a B+ tree of the keys that exist. Copies share what is unchanged.
@@ -22,8 +21,7 @@ type keyNode struct {
 	generation uint64 // of the tree that may change the node in place
 	entries    []keyed[storedEntry]
 	children   []keyed[*keyNode]
-
-	totals atomic.Pointer[keyTotals] // nil until somebody asks, and after each change; see key_totals.go
+	totals     keyTotals // of all keys under the node
 }
 
 type keyed[V any] struct {
@@ -70,25 +68,26 @@ func (t *keyTree) put(key string, value storedEntry) (old storedEntry) {
 	if t.root == nil {
 		t.root = &keyNode{generation: t.generation}
 	}
-	old = t.putUnder(t.edit(&t.root), key, value)
+	old = t.putUnder(t.edit(&t.root), key, value, &totalsChange{added: value.totals(key)})
 	if t.root.len() >= fullKeyNode {
-		t.root = &keyNode{generation: t.generation, children: []keyed[*keyNode]{{"", t.root}}}
+		t.root = &keyNode{generation: t.generation, children: []keyed[*keyNode]{{"", t.root}}, totals: t.root.totals}
 		t.root.splitIfFull(0)
 	}
 	return old
 }
 
-func (t *keyTree) putUnder(n *keyNode, key string, value storedEntry) (old storedEntry) {
+func (t *keyTree) putUnder(n *keyNode, key string, value storedEntry, change *totalsChange) (old storedEntry) {
+	defer n.updateTotals(change)
 	if !n.isLeaf() {
 		i := n.childFor(key)
-		old = t.putUnder(t.edit(&n.children[i].value), key, value)
+		old = t.putUnder(t.edit(&n.children[i].value), key, value, change)
 		n.splitIfFull(i)
 		return old
 	}
 	i, found := n.placeOf(key)
 	if found {
 		old = n.entries[i].value
-		n.entries[i].value = value
+		n.entries[i].value, change.removed = value, old.totals(key)
 		return old
 	}
 	if value.isPacked() {
@@ -104,18 +103,19 @@ func (t *keyTree) remove(key string) (old storedEntry) {
 	if t.root == nil {
 		return storedEntry{}
 	}
-	old = t.removeUnder(t.edit(&t.root), key)
+	old = t.removeUnder(t.edit(&t.root), key, new(totalsChange))
 	if len(t.root.children) == 1 {
 		t.root = t.root.children[0].value
 	}
 	return old
 }
 
-func (t *keyTree) removeUnder(n *keyNode, key string) (old storedEntry) {
+func (t *keyTree) removeUnder(n *keyNode, key string, change *totalsChange) (old storedEntry) {
+	defer n.updateTotals(change)
 	if !n.isLeaf() {
 		i := n.childFor(key)
 		child := t.edit(&n.children[i].value)
-		old = t.removeUnder(child, key)
+		old = t.removeUnder(child, key, change)
 		if child.len() < sparseKeyNode {
 			n.joinWithNext(max(i-1, 0))
 		}
@@ -123,18 +123,16 @@ func (t *keyTree) removeUnder(n *keyNode, key string) (old storedEntry) {
 	}
 	if i, found := n.placeOf(key); found {
 		old = n.entries[i].value
-		n.entries = slices.Delete(n.entries, i, i+1)
+		n.entries, change.removed = slices.Delete(n.entries, i, i+1), old.totals(key)
 		t.length--
 	}
 	return old
 }
 
-// edit returns the node at a place for a change, after replacing it with a copy if other trees share it.
+// edit returns the node at a place, after replacing it with a copy if other trees share it.
 func (t *keyTree) edit(place **keyNode) *keyNode {
 	if n := *place; n.generation != t.generation {
-		*place = &keyNode{generation: t.generation, entries: slices.Clone(n.entries), children: slices.Clone(n.children)}
-	} else if n.totals.Load() != nil {
-		n.totals.Store(nil)
+		*place = &keyNode{t.generation, slices.Clone(n.entries), slices.Clone(n.children), n.totals}
 	}
 	return *place
 }
@@ -191,6 +189,8 @@ func (n *keyNode) splitIfFull(i int) {
 		left.children, right.children = splitItems(left.children)
 		key = right.children[0].key
 	}
+	left.recount()
+	right.recount()
 	n.children = slices.Insert(n.children, i+1, keyed[*keyNode]{key, right})
 }
 
@@ -200,6 +200,7 @@ func (n *keyNode) joinWithNext(i int) {
 	n.children[i].value = &keyNode{
 		generation: n.generation, entries: slices.Concat(left.entries, right.entries), children: slices.Concat(left.children, right.children),
 	}
+	n.children[i].value.recount()
 	n.children = slices.Delete(n.children, i+1, i+2)
 	n.splitIfFull(i)
 }

@@ -21,7 +21,7 @@ func TestKeyTreeAgreesWithMap(t *testing.T) {
 		before := want[key]
 		var old storedEntry
 		if add {
-			want[key] = wholeEntry(&Entry{Key: key})
+			want[key] = randomEntry(random, key, 1)
 			old = tree.put(key, want[key])
 		} else {
 			delete(want, key)

@@ -73,7 +73,7 @@ func hasOtherKey(state *fsm.State, folder, key string) bool {
 // hasSlashInName reports whether the kind of a key under folder joins some of its slashes, before or after the
 // change. That can move other keys, see doc.Sections.
 func (d *document) hasSlashInName(state *fsm.State, folder string) bool {
-	if state.TreeTotals(folder).SlashInKinds {
+	if state.TreeTotals(folder).SlashKinds > 0 {
 		return true
 	}
 	put := d.change.puts[d.change.keys[0]]
