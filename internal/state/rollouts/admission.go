@@ -98,7 +98,7 @@ func MaySkipTrying(s *fsm.State, consumer string, newestPart uint64) bool {
 		return false
 	}
 	r, ok := readReport(s, e)
-	return ok && r.State == wire.ConsumerHealthy && !r.HasCheck && r.Revision >= newestPart
+	return ok && canSkipTrying(&r.ConsumerReport) && r.Revision >= newestPart
 }
 
 // liveEntry returns nil unless the key exists.

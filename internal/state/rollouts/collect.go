@@ -129,7 +129,7 @@ func (sc *scope) collect(i *instance, prefixes []string) facts {
 // collectOwn returns the facts about an instance that depend on no prefix.
 func (f *Fleet) collectOwn(i *instance) facts {
 	p, x := i.newest(), i.lastFailure()
-	own := facts{said: p.State, end: p.end, missed: p.end != running && p.startMs != 0 && p.next == nil}
+	own := facts{said: p.State, end: p.end, missed: p.end != running && p.startMs != 0 && p.next == nil, mayBeDead: f.mayBeDead(i)}
 	if x == nil || p.end == stopped || x.last != p && f.isOver(x) {
 		return own
 	}

@@ -54,6 +54,7 @@ type service struct {
 	healthy           version                   // the newest with which a process has been healthy
 	working           version                   // the newest with which one has been healthy that still runs, and has not crashed lately
 	crashing          *version                  // the oldest with which a late failure has begun that is not over; may be nil
+	silent            *failure                  // the crash loop among those in which a process was killed last; may be nil
 	survived          map[time.Duration]version // results of Fleet.survived
 	everHealthy       []version                 // result of Fleet.everHealthy
 	proven            *version                  // result of Fleet.provenFor
@@ -94,6 +95,9 @@ func collectFrom(s *fsm.State, now time.Time, entries iter.Seq[*fsm.Entry]) *Fle
 	for _, i := range f.instances {
 		f.addFailures(i)
 	}
+	for _, i := range f.instances {
+		f.addWorking(i)
+	}
 	for _, v := range services {
 		v.failsSinceRestore = sync.OnceValue(func() bool { return f.findFailureSinceRestore(v) })
 	}
@@ -117,15 +121,35 @@ func (f *Fleet) addInstance(s *service, first *process) {
 func (f *Fleet) addFailures(i *instance) {
 	s := i.service
 	for _, p := range i.processes {
+		f.addSkippedTrying(i.lastFailure(), p)
 		f.noteFailure(i, p)
 	}
-	p, x := i.newest(), i.lastFailure()
-	if p.end == running && !f.isForeign(p) && (f.isOver(x) || x.first == p) { // one that only refuses has kept its old keys
-		s.working = newest(s.working, p.lastHealthy())
+	x := i.lastFailure()
+	if !f.isAcute(x) {
+		return
 	}
-	if f.isAcute(x) && (s.crashing == nil || x.began.complete() < s.crashing.complete()) {
+	if s.crashing == nil || x.began.complete() < s.crashing.complete() {
 		s.crashing = &x.began
 	}
+	if x.last.end == expired && x.crashes+x.kills > 2 && (s.silent == nil || x.last.seenMs > s.silent.last.seenMs) {
+		s.silent = x
+	}
+}
+
+// addWorking needs all failures of the service.
+func (f *Fleet) addWorking(i *instance) {
+	s, p, x := i.service, i.newest(), i.lastFailure()
+	if p.end == running && !f.isForeign(p) && !f.mayBeDead(i) && (f.isOver(x) || x.first == p) { // one that only refuses has kept its old keys
+		s.working = newest(s.working, p.lastHealthy())
+	}
+}
+
+// mayBeDead reports whether an instance's newest process has just started with keys with which others of its service
+// are killed after they were healthy. Reports outlive such processes, and nothing shows yet whose place it has taken.
+func (f *Fleet) mayBeDead(i *instance) bool {
+	p, x := i.newest(), i.service.silent
+	return x != nil && p.startMs > x.first.seenMs && p.livedUntilMs(f.nowMs)-p.startMs < minProbation.Milliseconds() &&
+		f.past.isSame(p.layers, x.latest, p.version())
 }
 
 // isForeign reports whether a process names revisions of another store.
@@ -233,16 +257,21 @@ type recordAt struct {
 	revision uint64
 }
 
+// storedAt returns nil if the prefix had no record then.
+func (f *Fleet) storedAt(prefix string, revision uint64) *Live {
+	id := recordAt{prefix, revision}
+	r, known := f.records[id]
+	if !known {
+		r = readStoredAt(f.s, prefix, revision)
+		f.records[id] = r
+	}
+	return r
+}
+
 // wasHeldBack reports whether stages were holding back a write at a revision.
 func (f *Fleet) wasHeldBack(w write, at uint64) bool {
 	for folder := range FoldersOf(w.key) {
-		id := recordAt{folder, at}
-		r, known := f.records[id]
-		if !known {
-			r = readStoredAt(f.s, folder, at)
-			f.records[id] = r
-		}
-		if r.holdsBack() && r.Revision == w.revision {
+		if r := f.storedAt(folder, at); r.holdsBack() && r.Revision == w.revision {
 			return true
 		}
 	}

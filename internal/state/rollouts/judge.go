@@ -12,6 +12,7 @@ type facts struct {
 	missed         bool // it has ended, and the store can tell that nobody has taken its place
 	behind         bool // it lacks a change of the prefix
 	heldBack       bool // stages are the only reason for that
+	mayBeDead      bool // it is young, and its service keeps being killed with the same keys
 	endedInRollout bool
 
 	// About its last failure, unless that is over:
@@ -124,7 +125,7 @@ func (f *facts) isKnownToFail() bool { return f.isCrashLoop() || f.open != nil &
 
 // isOnProbation reports whether a process that says that it is healthy may crash like the one before it.
 func (f *facts) isOnProbation() bool {
-	return f.isCrashLoop() || f.isKnownToFail() && f.open.late && (f.sameKeys || f.open.suspected && !f.someMended)
+	return f.mayBeDead || f.isCrashLoop() || f.isKnownToFail() && f.open.late && (f.sameKeys || f.open.suspected && !f.someMended)
 }
 
 // wouldFailAgain reports whether the keys in the store are a likely reason why an instance stays down.

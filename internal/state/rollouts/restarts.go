@@ -19,10 +19,27 @@ func linkRestarts(all []*process) {
 		replaceSilent(namesakes)
 	}
 	for _, group := range groupBy(all, func(p *process) string { return p.service }) {
+		unlinkLateNamesakes(group)
 		replaceAbsent(group)
 	}
 	for _, group := range groupBy(all, func(p *process) [2]string { return [2]string{p.author, p.home} }) {
 		replaceAbsent(group)
+	}
+}
+
+// unlinkLateNamesakes takes its claim from a namesake that came over a minute late, and after a process with a new
+// name. Default names have a process ID, which a host uses again. The place would seem to have been kept for all that
+// time, and another one would stay vacant.
+func unlinkLateNamesakes(byStart []*process) {
+	known := map[string]bool{}
+	var newNameMs int64 // when the last process with a new name started
+	for _, p := range byStart {
+		if !known[p.Name] {
+			known[p.Name], newNameMs = true, p.startMs
+		}
+		if old := p.previous; old != nil && old.seenMs < newNameMs && p.startMs-old.seenMs > time.Minute.Milliseconds() {
+			old.next, p.previous = nil, nil
+		}
 	}
 }
 

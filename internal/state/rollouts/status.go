@@ -87,6 +87,7 @@ func (r *row) describe() wire.Consumer {
 		Lagging: r.lagging, Restarted: r.isRestarted(), Unrelated: r.unrelated,
 	}
 	c.Prefixes, c.State, c.Sick = r.prefixes, r.state, r.process.countsAsSick()
+	c.Revision = r.process.last.Revision // see addSkippedTrying
 	if r.failure != nil {
 		c.Crashes = int64(r.failure.crashes)
 	}

@@ -54,7 +54,9 @@ func (f *Fleet) examine(x *failure) *finding {
 		x.finding = f.examineByTime(x)
 	default:
 		x.finding = f.examineByReports(x)
-		if (isLate || f.withdrawsRestored(x)) && x.reported && x.finding.doubt == whySameKeys {
+		// The health that has cleared its keys may be that of processes which crashed right afterwards.
+		isRefuted := x.crashes > 1 && (x.late || x.instance.service.crashing != nil)
+		if x.finding.doubt == whySameKeys && (isRefuted || (isLate || f.withdrawsRestored(x)) && x.reported) {
 			x.finding = f.examineByTime(x)
 		}
 	}

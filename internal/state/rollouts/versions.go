@@ -3,6 +3,7 @@ package rollouts
 import (
 	"cmp"
 	"slices"
+	"sort"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/state/history"
@@ -56,8 +57,20 @@ type past struct {
 // would then be unpacked at once.
 type layerPast struct {
 	lastWrites []write  // of each key, the newest first
-	revisions  []uint64 // of the kept values, in order
-	changes    []uint64 // the same without the values that expire
+	stamps     []stamp  // of the kept values, in order
+	changes    []uint64 // their revisions, without the values that expire
+}
+
+// stamp says when a value was written.
+type stamp struct {
+	revision uint64
+	wallMs   int64
+	isPart   bool // of a change with several writes
+}
+
+// countUpTo returns how many stamps are not newer than a revision.
+func (l *layerPast) countUpTo(revision uint64) int {
+	return sort.Search(len(l.stamps), func(n int) bool { return l.stamps[n].revision > revision })
 }
 
 // write names one value of a key.
@@ -74,14 +87,14 @@ func (p *past) of(layer string) *layerPast {
 	for e := range history.ScanEntries(p.s, layer) {
 		l.lastWrites = append(l.lastWrites, write{e.Key, e.Now.Revision})
 		for v := range p.s.Values(e) {
-			l.revisions = append(l.revisions, v.Revision)
+			l.stamps = append(l.stamps, stamp{v.Revision, v.WallMs, v.PartOf != 0})
 			if !v.Leased {
 				l.changes = append(l.changes, v.Revision)
 			}
 		}
 	}
 	slices.SortStableFunc(l.lastWrites, func(a, b write) int { return cmp.Compare(b.revision, a.revision) })
-	slices.Sort(l.revisions)
+	slices.SortFunc(l.stamps, func(a, b stamp) int { return cmp.Compare(a.revision, b.revision) })
 	slices.Sort(l.changes)
 	l.changes = slices.Compact(l.changes)
 	p.layers[layer] = l
@@ -101,12 +114,23 @@ func (p *past) writtenAfter(layer string, revision uint64) []write {
 func (p *past) lastWriteUpTo(layers []string, revision uint64) (last uint64) {
 	for _, layer := range layers {
 		last = max(last, min(revision, p.s.TreeForgotten(layer).Revision))
-		all := p.of(layer).revisions
-		if after, _ := slices.BinarySearch(all, revision+1); after > 0 {
-			last = max(last, all[after-1])
+		l := p.of(layer)
+		if n := l.countUpTo(revision); n > 0 {
+			last = max(last, l.stamps[n-1].revision)
 		}
 	}
 	return last
+}
+
+// firstWriteAfter returns the oldest kept write of some layers after a revision. Its revision is 0 if there is none.
+func (p *past) firstWriteAfter(layers []string, revision uint64) (first stamp) {
+	for _, layer := range layers {
+		l := p.of(layer)
+		if n := l.countUpTo(revision); n < len(l.stamps) && (first.revision == 0 || l.stamps[n].revision < first.revision) {
+			first = l.stamps[n]
+		}
+	}
+	return first
 }
 
 func (p *past) isChangeOf(layer string, revision uint64) bool {
