@@ -7,7 +7,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 
-	pasts "github.com/fencekv/fencekv/internal/state/history"
+	pasts "github.com/fencekv/fencekv/configuration/history"
 )
 
 // TestEveryShortHistoryOfATree gives one key ordinary values and values that expire, in every order with policies,

@@ -8,7 +8,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 
-	pasts "github.com/fencekv/fencekv/internal/state/history"
+	pasts "github.com/fencekv/fencekv/configuration/history"
 )
 
 // journal has every write of a history, and forgets none. What a store says about the past of a tree is

@@ -8,7 +8,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 
-	pasts "github.com/fencekv/fencekv/internal/state/history"
+	pasts "github.com/fencekv/fencekv/configuration/history"
 )
 
 func newLevel3(t *testing.T) *world {

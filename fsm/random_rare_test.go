@@ -10,7 +10,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/snapshot"
 
-	pasts "github.com/fencekv/fencekv/internal/state/history"
+	pasts "github.com/fencekv/fencekv/configuration/history"
 )
 
 // draw makes up the operations of one step. id is the request ID of the last.

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fencekv/fencekv/configuration/rollouts"
+	"github.com/fencekv/fencekv/configuration/rollouts/records"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
-	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
 // If this fails, a job that has lost its lock ends the rollout of another, or a take-over loses its own lock.

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fencekv/fencekv/configuration/rollouts"
+	"github.com/fencekv/fencekv/configuration/rollouts/records"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
-	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
 // fleetSite plays the consumers and the pipeline of app/web/.

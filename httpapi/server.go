@@ -12,6 +12,7 @@ import (
 	"github.com/gorilla/mux"
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/fencekv/fencekv/configuration/schema"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/access"
 	"github.com/fencekv/fencekv/httpapi/internal/admin"
@@ -28,7 +29,6 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/unseen"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/trouble"
-	"github.com/fencekv/fencekv/schema"
 )
 
 // Handler serves the HTTP API of one node. It routes every request. Everything that

@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/fencekv/fencekv/configuration/schema"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/sys/randomid"
 	"github.com/fencekv/fencekv/internal/text/shell"
-	"github.com/fencekv/fencekv/schema"
 )
 
 // shortTTLMs is the lease of a lock that lasts for only one request.

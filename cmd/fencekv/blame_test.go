@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // obey starts a follower that does what its values say, such as "refuse-w" if its name begins with w. Nobody

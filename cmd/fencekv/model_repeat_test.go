@@ -102,7 +102,7 @@ func (w *world) saveScenario() {
 	if _, err := f.WriteString(w.transcribe()); err != nil {
 		w.t.Error(err)
 	}
-	w.t.Logf("saved as %s. Copy it to internal/state/rollouts/testdata, and correct the status at its end", f.Name())
+	w.t.Logf("saved as %s. Copy it to configuration/rollouts/testdata, and correct the status at its end", f.Name())
 }
 
 // If this fails, the scenario that the model saves doesn't show the fault that it has found.

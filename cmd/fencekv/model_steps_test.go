@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/configuration/rollouts"
 )
 
 // fleetChange gives one key a value that no other change has.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/configuration/rollouts/records"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
 // If this fails, a retry that is quicker than the leader keeps a bad value, because a write elsewhere has hidden it.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/fencekv/fencekv/configuration/rollouts/records"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/server"
-	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
 // forgeRecord returns a record that asks the leader to take back the last change of app/ at once, in the name of admin.

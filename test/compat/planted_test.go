@@ -90,7 +90,7 @@ var plantedBuilds = []struct {
 			{"cluster/storage/cipher.go", "stored[size:], head)", "stored[size:], head[1:])"},
 			{"cluster/storage/cipher.go", "sealed, head[:])", "sealed, head[1:])"},
 			{"internal/text/document/configuration.go", "fencekv.job+json", "fencekv.run+json"},
-			{"internal/state/rollouts/records/record.go", `json:"stages,`, `json:"steps,`},
+			{"configuration/rollouts/records/record.go", `json:"stages,`, `json:"steps,`},
 		},
 		map[string][]string{
 			"TestKeptFiles/0.5.0/(encrypted|jobs|stages)": {"can't be decrypted", "jobs.json.jobs", `held back is "2`},

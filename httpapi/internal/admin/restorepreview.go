@@ -3,9 +3,9 @@ package admin
 import (
 	"iter"
 
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/history"
 )
 
 // maxPreviewed limits each list of a wire.ForecastKeys.

@@ -3,9 +3,9 @@ package answer
 import (
 	"net/http"
 
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
-	"github.com/fencekv/fencekv/internal/state/history"
 )
 
 // codeValuesRead is in the audit log for each read of audited keys.

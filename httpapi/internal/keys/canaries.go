@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/cluster/watch"
+	"github.com/fencekv/fencekv/configuration/canaries"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
-	"github.com/fencekv/fencekv/internal/state/canaries"
 )
 
 const (

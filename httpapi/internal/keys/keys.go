@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/fencekv/fencekv/configuration/rollouts"
+	"github.com/fencekv/fencekv/configuration/schema"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/access"
 	"github.com/fencekv/fencekv/httpapi/internal/admit"
@@ -20,8 +22,6 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/unseen"
 	"github.com/fencekv/fencekv/httpapi/internal/view"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
-	"github.com/fencekv/fencekv/schema"
 )
 
 // Handlers serves the routes for keys and trees.

@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/fencekv/fencekv/cluster/watch"
+	"github.com/fencekv/fencekv/configuration/canaries"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/state/canaries"
 )
 
 const (

@@ -8,11 +8,11 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/fencekv/fencekv/configuration/canaries"
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/canaries"
-	"github.com/fencekv/fencekv/internal/state/history"
 	"github.com/fencekv/fencekv/internal/text/document"
 )
 

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fencekv/fencekv/configuration/history"
+	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/history"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // Rollback returns a tree to an earlier revision.

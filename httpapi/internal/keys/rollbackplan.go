@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/fencekv/fencekv/configuration/history"
+	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/history"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // rollbackPlan has the transactions that return a tree to a revision.

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fencekv/fencekv/configuration/canaries"
+	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/canaries"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // GetRollout says which consumers run the keys under a prefix.

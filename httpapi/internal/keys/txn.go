@@ -9,14 +9,14 @@ import (
 	"slices"
 
 	"github.com/fencekv/fencekv/cluster"
+	"github.com/fencekv/fencekv/configuration/rollouts"
+	"github.com/fencekv/fencekv/configuration/schema"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/internal/view"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
 	"github.com/fencekv/fencekv/internal/text/redact"
-	"github.com/fencekv/fencekv/schema"
 )
 
 // maxTxnRefusals limits the answer to a dry run.

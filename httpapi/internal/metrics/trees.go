@@ -3,10 +3,10 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/fencekv/fencekv/configuration/canaries"
+	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/httpapi/internal/expiry"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/canaries"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // maxTrees limits the trees that have series. Those that need attention come first.

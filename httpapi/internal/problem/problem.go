@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/cluster"
+	"github.com/fencekv/fencekv/configuration/schema"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/admit"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/schema"
 )
 
 // Problem is an error that says what to answer.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
-	"github.com/fencekv/fencekv/internal/state/history"
 	"github.com/fencekv/fencekv/internal/sys/randomid"
 )
 

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"iter"
 
+	"github.com/fencekv/fencekv/configuration/history"
+	"github.com/fencekv/fencekv/configuration/steering"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/history"
-	"github.com/fencekv/fencekv/internal/state/steering"
 	"github.com/fencekv/fencekv/internal/text/redact"
 )
 

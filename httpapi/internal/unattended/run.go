@@ -9,12 +9,12 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/fencekv/fencekv/configuration/rollouts"
+	"github.com/fencekv/fencekv/configuration/rollouts/records"
+	"github.com/fencekv/fencekv/configuration/steering"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
-	"github.com/fencekv/fencekv/internal/state/rollouts/records"
-	"github.com/fencekv/fencekv/internal/state/steering"
 )
 
 // listedConsumers is enough for steering, because a status has the worst first.

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fencekv/fencekv/configuration/canaries"
+	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/canaries"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 func (w *world) verdictOf(p *process, life canaries.Life) canaries.Verdict {

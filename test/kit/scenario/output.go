@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // unprinted has the fields that say nothing about the judgement. All others are printed unless they are zero, so a

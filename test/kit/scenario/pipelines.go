@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fencekv/fencekv/configuration/rollouts"
+	"github.com/fencekv/fencekv/configuration/rollouts/records"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
-	"github.com/fencekv/fencekv/internal/state/rollouts/records"
 )
 
 // pipeline writes what apply --rollout writes, but decides nothing. The scenario does that.

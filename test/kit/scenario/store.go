@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fencekv/fencekv/configuration/canaries"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/state/canaries"
 )
 
 // The leases of reports and pipelines, as in the clients.

@@ -244,11 +244,11 @@ var bugs = []bug{
 
 	{
 		what: "unattended: a node finishes a change that breaks a service, because another write hides the cause",
-		file: "internal/state/rollouts/suspects.go", old: "mayBeLate && r.isDriven", new: "mayBeLate && IsUnderWay(r.Phase)",
+		file: "configuration/rollouts/suspects.go", old: "mayBeLate && r.isDriven", new: "mayBeLate && IsUnderWay(r.Phase)",
 	},
 	{
 		what: "unattended: a node gives a change up as untested, although its job would have waited",
-		file: "internal/state/rollouts/untested.go", old: "case status.Rollout.Unattended:", new: "case false:",
+		file: "configuration/rollouts/untested.go", old: "case status.Rollout.Unattended:", new: "case false:",
 	},
 	{
 		what: "unattended: a quick retry fails, and leaves the bad value in the store",
@@ -261,18 +261,18 @@ var bugs = []bug{
 	},
 	{
 		what: "unattended: a node takes the phase stuck for a lost lock, and never gets to the end",
-		file: "internal/state/steering/assess.go", old: "return r.ContinuedBy == d.Node", new: "return rollouts.IsUnderWay(r.Phase)",
+		file: "configuration/steering/assess.go", old: "return r.ContinuedBy == d.Node", new: "return rollouts.IsUnderWay(r.Phase)",
 	},
 	{
 		what: "unattended: the stages end early for instances that work without the change",
-		file: "internal/state/rollouts/shortcut.go", old: "c.failing || !sc.awaitsCure(c)", new: "c.failing",
+		file: "configuration/rollouts/shortcut.go", old: "c.failing || !sc.awaitsCure(c)", new: "c.failing",
 	},
 	{
 		what: "canaries: the time to begin counts from the write, so several instances follow a lost canary",
-		file: "internal/state/canaries/decide.go", old: "freeSinceMs = max(freeSinceMs, endMs)", new: "continue",
+		file: "configuration/canaries/decide.go", old: "freeSinceMs = max(freeSinceMs, endMs)", new: "continue",
 	},
 	{
 		what: "canaries: those who are held back from a correction get the bad value before it",
-		file: "internal/state/canaries/verdict.go", old: "if c == nil || c.isForeign(s, r.Revision) {", new: "if c == nil || len(c.staged) > 0 || c.isForeign(s, r.Revision) {",
+		file: "configuration/canaries/verdict.go", old: "if c == nil || c.isForeign(s, r.Revision) {", new: "if c == nil || len(c.staged) > 0 || c.isForeign(s, r.Revision) {",
 	},
 }

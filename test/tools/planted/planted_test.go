@@ -47,8 +47,8 @@ var layers = []layer{
 	{name: "every short history", of: "fsm", test: "fsm", args: []string{"-test.run=EveryShortHistory/^two", "-explore.depth=4"}, finding: failedTest},
 	{name: "random histories", of: "fsm", test: "fsm", args: []string{"-test.run=" + randomTests, "-rapid.checks=1000", fmt.Sprint("-rapid.seed=", time.Now().Unix()), "-rapid.shrinktime=0s", "-rapid.nofailfile"}, finding: failedTest},
 	{name: "simulation", of: "fsm cluster cluster/internal cluster/transport", test: "cluster", args: []string{"-test.run=TestSimulation"}, finding: failedTest},
-	{name: "model of a fleet", of: "internal/state/rollouts internal/state/steering httpapi/internal cmd/fencekv/internal", test: "cmd/fencekv", args: []string{"-test.run=^TestModelUnattended$|^TestModelOfFleet$/^unattended", "-model.seeds=200"}, finding: "broken promise"},
-	{name: "model of writes", of: "internal/state/canaries", test: "cmd/fencekv", args: []string{"-test.run=^TestModelOfFleet$/^writes", "-model.seeds=100"}, finding: "broken promise"},
+	{name: "model of a fleet", of: "configuration/rollouts configuration/steering httpapi/internal cmd/fencekv/internal", test: "cmd/fencekv", args: []string{"-test.run=^TestModelUnattended$|^TestModelOfFleet$/^unattended", "-model.seeds=200"}, finding: "broken promise"},
+	{name: "model of writes", of: "configuration/canaries", test: "cmd/fencekv", args: []string{"-test.run=^TestModelOfFleet$/^writes", "-model.seeds=100"}, finding: "broken promise"},
 	{name: "real processes", of: "fsm cluster cluster/internal", test: "test/fault", args: []string{"-test.run=TestFaults"}, binary: true, finding: "this answer is wrong|both got the token"},
 }
 

@@ -3,7 +3,7 @@ package plans
 import (
 	"testing"
 
-	"github.com/fencekv/fencekv/internal/state/history"
+	"github.com/fencekv/fencekv/configuration/history"
 )
 
 // If this fails, a refusal blames a good commit, or advises a command that brings a bad value back.

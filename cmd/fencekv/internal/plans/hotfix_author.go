@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/configuration/history"
+	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/history"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // A hotfix can also go through apply: on-call edits a checkout, and applies it. Only its author tells that write from

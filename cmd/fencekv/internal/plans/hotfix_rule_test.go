@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fencekv/fencekv/configuration/history"
+	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/history"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // parsePast reads writes such as "target=1 put=2", the oldest first. They get the revisions 10, 20 and so on. The

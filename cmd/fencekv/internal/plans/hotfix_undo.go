@@ -3,9 +3,9 @@ package plans
 import (
 	"strings"
 
-	"github.com/fencekv/fencekv/internal/state/history"
-	"github.com/fencekv/fencekv/internal/state/rollouts"
-	"github.com/fencekv/fencekv/internal/state/steering"
+	"github.com/fencekv/fencekv/configuration/history"
+	"github.com/fencekv/fencekv/configuration/rollouts"
+	"github.com/fencekv/fencekv/configuration/steering"
 )
 
 // A rollout's change is taken back in two ways. An undo is the decision of apply or the leader, and the files may

@@ -1,0 +1,136 @@
+package rollouts
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/configuration/history"
+	"github.com/fencekv/fencekv/configuration/rollouts/records"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// describeStage returns what a status shows of the stages, which may be nil.
+func (r *Live) describeStage() *wire.Stage {
+	st := r.Stages
+	if st == nil {
+		return nil
+	}
+	stage := &wire.Stage{Sizes: []string{}, Number: st.Number}
+	for _, size := range st.Sizes[:min(len(st.Sizes), records.MaxStages)] {
+		stage.Sizes = append(stage.Sizes, oneLine(size, maxName))
+	}
+	return stage
+}
+
+// holdsBack reports whether the rollout is unfinished, and its last stage is not open yet.
+func (r *Live) holdsBack() bool {
+	return r != nil && IsUnfinished(r.Phase) && r.HasStagesLeft()
+}
+
+// admits reports whether a report, which may be nil, belongs to one of the stages that are open.
+func (r *Live) admits(s *fsm.State, report *fsm.Entry) bool {
+	st := r.Stages
+	switch {
+	case report == nil:
+		return false
+	case st.HasSuccessor(report.CreateRevision):
+		return true
+	case len(st.Services) == 0:
+		return report.CreateRevision <= st.Through
+	}
+	said := decodeReport(s, report.Key, report.Now)
+	return said != nil && report.CreateRevision <= st.ThroughFor(serviceID(said.serviceOf(report.Now.Sender())))
+}
+
+// hasAdmitted is admits for a process that may have ended.
+func (r *Live) hasAdmitted(p *process) bool {
+	st := r.Stages
+	return p.entry.CreateRevision <= st.ThroughFor(serviceID(p.service)) || st.HasSuccessor(p.entry.CreateRevision)
+}
+
+// serviceID names a service in a record. It is a hash, because the pipeline need not be allowed to read its layers.
+func serviceID(service string) string {
+	sum := sha256.Sum256([]byte(service))
+	return hex.EncodeToString(sum[:8])
+}
+
+// ownKeys yields the keys under a prefix that are still as the change has left them.
+func (r *Live) ownKeys(s *fsm.State, prefix string) iter.Seq[*fsm.Entry] {
+	return func(yield func(*fsm.Entry) bool) {
+		for e := range s.Entries(prefix, "") {
+			if e.Now.Revision == r.Revision && !yield(e) {
+				return
+			}
+		}
+	}
+}
+
+// IsIntact reports whether all keys of the change are still as it has left them.
+func (r *Live) IsIntact(s *fsm.State, prefix string) bool {
+	var own int64
+	for range r.ownKeys(s, prefix) {
+		own++
+	}
+	return r.Changes > 0 && own >= r.Changes
+}
+
+// forgottenKeys returns the keys that the change has deleted, and that the store no longer knows.
+func (r *Live) forgottenKeys(s *fsm.State, prefix string) (keys []string) {
+	if r.Stages == nil {
+		return nil
+	}
+	for _, name := range r.Stages.Deleted {
+		if s.Entry(prefix+name) == nil {
+			keys = append(keys, prefix+name)
+		}
+	}
+	return keys
+}
+
+// isOverwritten reports whether later changes have left nothing of a rollout in stages.
+func (r *Live) isOverwritten(s *fsm.State, prefix string) bool {
+	for range r.ownKeys(s, prefix) {
+		return false
+	}
+	return len(r.forgottenKeys(s, prefix)) == 0
+}
+
+// PlanUndo returns what takes back a rollout of prefix that has stages or is intact, for the keys that begin with
+// within. It leaves all later changes alone. The error is a *history.GoneError.
+func (r *Live) PlanUndo(s *fsm.State, prefix, within string) (changes []history.KeyChange, err error) {
+	lost := slices.DeleteFunc(r.forgottenKeys(s, prefix), func(key string) bool { return !strings.HasPrefix(key, within) })
+	for e := range r.ownKeys(s, within) {
+		previous, known := s.TreeValueAt(e, r.Revision-1)
+		if !known {
+			lost = append(lost, e.Key)
+		}
+		if change := (history.KeyChange{Key: e.Key, Old: unlessDeleted(e.Now), New: unlessDeleted(previous)}); change.Old != change.New {
+			changes = append(changes, change)
+		}
+	}
+	if len(lost) > 0 {
+		return nil, &history.GoneError{Revision: r.Revision - 1, Keys: lost[:1], Count: len(lost)}
+	}
+	return changes, nil
+}
+
+func unlessDeleted(v *fsm.Value) *fsm.Value {
+	if v == nil || v.Deleted {
+		return nil
+	}
+	return v
+}
+
+// heldBy returns wire.RolloutStatus.HeldBy.
+func heldBy(s *fsm.State, prefix string) string {
+	for other := range recordedAround(s, prefix) {
+		if r := Read(s, other); r.holdsBack() {
+			return oneLine(other, fsm.MaxKeyBytes)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,157 @@
+package steering
+
+import (
+	"slices"
+
+	"github.com/fencekv/fencekv/configuration/rollouts"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// finding says how far a status is from the goal of the activity. A later finding outweighs an earlier one.
+type finding int
+
+const (
+	reached   finding = iota
+	pending           // only the consumers can change that
+	mustSave          // the nodes need the passed services
+	mustAdmit         // the store lacks the open stage, or some of its consumers
+)
+
+func reachedIf(condition bool) finding {
+	if condition {
+		return reached
+	}
+	return pending
+}
+
+// assess compares the status with the goal of the activity.
+func (d *decision) assess() (finding, Failure) {
+	s := d.Status
+	if d.Activity == Undoing {
+		return reachedIf(s.Counts.Trying+s.Counts.Waiting == 0), NoFailure
+	}
+	if failure := d.findFailure(); failure != NoFailure {
+		return pending, failure
+	}
+	switch {
+	case d.Activity != Opening && !d.HoldsBack():
+		return d.assessLastStage()
+	case s.Rollout.Stage == nil || s.Rollout.Stage.Number != d.Record.Stages.Number:
+		return mustAdmit, NoFailure
+	case d.Activity == Opening:
+		return reached, NoFailure
+	}
+	return d.assessStage()
+}
+
+// assessStage is for a stage with a size. It puts the consumers that the stage lacks into the record.
+func (d *decision) assessStage() (finding, Failure) {
+	n, st := d.Status.Stages, d.Record.Stages
+	if n.Untested {
+		return pending, Untested
+	}
+	if n.NoCanary > 0 && !slices.Contains(st.Sizes, wire.StageEach) {
+		d.note(NoCanary)
+	}
+	isFirst := st.Chosen == 0
+	if !d.Record.AdmitMore(n, d.Status.StoreRevision) {
+		d.noteRepeat()
+		return reachedIf(Unfilled(d.Status) == 0 && n.Healthy == n.Admitted), NoFailure
+	}
+	isSmallest := st.Sizes[0] == wire.StageEach // a smaller stage would leave a service out
+	if isFirst && n.More == n.Consumers && !isSmallest {
+		d.note(NobodyHeldBack)
+	}
+	isCanary := n.Admitted == 0 || Unfilled(d.Status) > 0 || st.Sizes[max(st.Number, 1)-1] == wire.StageEach
+	if isCanary && Survivors(d.Status) == nil { // otherwise the stage's clock times each service by itself
+		d.canaries++
+	}
+	if n.More > 0 || d.Record.StoredPhase != wire.PhaseBaking {
+		d.unbaked = true
+	}
+	return mustAdmit, NoFailure
+}
+
+func (d *decision) assessLastStage() (finding, Failure) {
+	d.noteRepeat()
+	n := d.Status.Counts
+	switch {
+	case Unfilled(d.Status) > 0, n.Trying+n.Waiting > n.Untouched:
+		return pending, NoFailure
+	case n.Healthy >= d.MinConsumers:
+		return reached, NoFailure
+	case n.Refused > 0 && d.Status.Blocked:
+		return pending, Untested
+	}
+	return pending, NoFailure
+}
+
+// noteRepeat makes the bake begin again if a consumer has ended, or got a successor.
+func (d *decision) noteRepeat() {
+	from := trialsOf(d.Status).BakeFrom
+	if from <= d.bakeFrom {
+		return
+	}
+	if d.bakeFrom == 0 {
+		d.note(TrialRepeated)
+	}
+	d.bakeFrom = from
+	d.canaries++
+	d.unbaked = true
+}
+
+// findFailure returns why the rollout can't continue.
+func (d *decision) findFailure() Failure {
+	s, r := d.Status, d.Status.Rollout
+	isBlamed := s.Counts.Refused+s.Counts.Lost > s.Counts.Unrelated
+	switch {
+	case r == nil || r.Token != d.Record.Token:
+		return LockLost
+	case r.EndedBy != "":
+		return Ended
+	case !d.isDriver(r):
+		return LockLost
+	case isBlamed && HasReportedFailure(s):
+		return Refused
+	case isBlamed:
+		return Died
+	case s.Untested != nil && s.Untested.Case == wire.UntestedRelapse:
+		return Relapsed
+	case s.Untested != nil:
+		return Untested
+	case s.Stages == nil || s.Stages.Failure == "":
+		return NoFailure
+	case s.Stages.Vacant > 0:
+		return Deserted
+	}
+	return StageFailed
+}
+
+// isDriver reports whether the store takes this run for alive. While a node continues a rollout, that stays stuck.
+func (d *decision) isDriver(r *wire.Rollout) bool {
+	if d.Node != "" {
+		return r.ContinuedBy == d.Node
+	}
+	return rollouts.IsUnderWay(r.Phase)
+}
+
+// HasReportedFailure reports whether a consumer says that it fails, and the rollout is to blame.
+func HasReportedFailure(s *wire.RolloutStatus) bool {
+	return slices.ContainsFunc(s.Consumers, func(c wire.Consumer) bool {
+		hasSaidWhy := c.State == wire.ConsumerLost && (c.Reason != "" || c.HiddenIn != "")
+		return !c.Unrelated && (c.State == wire.ConsumerRefused || hasSaidWhy)
+	})
+}
+
+// Unfilled returns how many places wait for a successor.
+func Unfilled(s *wire.RolloutStatus) int { return int(trialsOf(s).Unfilled) }
+
+// Survivors returns nil unless the node has allowed orderly stops.
+func Survivors(s *wire.RolloutStatus) []wire.Survivors { return trialsOf(s).Survivors }
+
+func trialsOf(s *wire.RolloutStatus) wire.Trials {
+	if s.Stages == nil || s.Stages.Trials == nil {
+		return wire.Trials{}
+	}
+	return *s.Stages.Trials
+}

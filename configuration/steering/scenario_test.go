@@ -1,0 +1,283 @@
+package steering
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/fencekv/fencekv/configuration/rollouts/records"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+var rewrite = flag.Bool("rewrite", false, "write the actual steps into the scenarios")
+
+// If this fails, a pipeline takes another step than before. The title of the scenario says what must hold.
+//
+// A scenario has these lines:
+//
+//	== TITLE
+//	start SETTINGS   see run.start
+//	once STATUS      the pipeline reads this status once, see run.status
+//	for 30s STATUS   it reads this status until the time has passed, or the rollout ends
+//	interrupt        its step fails
+//	> 1s admit       the expected steps, without repeats of watch and wait
+func TestScenarios(t *testing.T) {
+	paths, err := filepath.Glob("testdata/*.txt")
+	if err != nil || len(paths) == 0 {
+		t.Fatal("there are no scenarios", err)
+	}
+	for _, path := range paths {
+		t.Run(filepath.Base(path), func(t *testing.T) {
+			want, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			r := &run{t: t}
+			for line := range strings.Lines(string(want)) {
+				r.follow(line)
+			}
+			if *rewrite {
+				err = os.WriteFile(path, []byte(r.out.String()), 0o644)
+			} else if diff := cmp.Diff(string(want), r.out.String()); diff != "" {
+				t.Errorf("steps (-want +got):\n%s", diff)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+}
+
+const (
+	token    = 7
+	revision = 3 // of the change
+	readTime = time.Millisecond
+)
+
+var began = time.Unix(1e9, 0)
+
+// run plays the pipeline and the store.
+type run struct {
+	t   *testing.T
+	out strings.Builder
+
+	now     time.Time
+	state   State
+	step    Step
+	stored  records.Record
+	printed string // the last step
+}
+
+func (r *run) follow(line string) {
+	words := strings.Fields(line)
+	if strings.HasPrefix(line, ">") {
+		return
+	}
+	r.out.WriteString(line)
+	if len(words) == 0 {
+		return
+	}
+	switch words[0] {
+	case "==", "#":
+	case "start":
+		r.start(words[1:])
+	case "once":
+		r.poll(words[1:], false)
+	case "interrupt":
+		r.poll(nil, true)
+	case "for":
+		end := r.now.Add(r.duration(words[1]))
+		for r.poll(words[2:], false); r.now.Before(end) && !r.step.IsEnd(); {
+			r.poll(words[2:], false)
+		}
+	default:
+		r.t.Fatalf("unknown line %q", line)
+	}
+}
+
+func (r *run) start(words []string) {
+	settings := Settings{Timeout: time.Minute, MinConsumers: 1}
+	record := records.Record{StoredPhase: wire.PhaseRolling, Token: token, Revision: revision}
+	for _, word := range words {
+		switch name, value, _ := strings.Cut(word, "="); name {
+		case "stages":
+			record.Stages = &records.Stages{Stage: wire.Stage{Sizes: strings.Split(value, ","), Number: 1}}
+		case "bake":
+			settings.Bake = r.duration(value)
+		case "check":
+			settings.HasCheck = true
+		case "resumes":
+			settings.Resumes = true
+		case "take-over":
+			settings.TakesOver = true
+		case "unattended":
+			settings.Unattended, settings.TakesOver = true, true
+		case "inherits":
+			settings.Resumes, settings.InheritsUndo = true, true
+		case "node":
+			settings.Unattended, settings.Node = true, "kv1"
+		case "repeat-trial":
+			record.SetPolicy(records.RepeatedTrial)
+		case "target":
+			settings.SkipsIdleBakes = true
+			record.SetPolicy(records.SurvivorTrial)
+		default:
+			r.t.Fatalf("unknown setting %q", word)
+		}
+	}
+	r.now, r.stored, r.printed = began, record, ""
+	r.state, r.step = Start(settings, record, r.now)
+	r.print()
+}
+
+// poll performs the current step, and asks for the next one. It also checks that Next is pure.
+func (r *run) poll(words []string, interrupted bool) {
+	if r.step.IsEnd() && r.state.Activity != Undoing {
+		r.t.Fatalf("the rollout has ended before the last line of:\n%s", &r.out)
+	}
+	facts := Facts{Interrupted: interrupted}
+	switch r.step.Action {
+	case Admit, Save, Bake, Undo:
+		r.stored, facts.Stored = r.state.Record, true
+	}
+	r.now = r.now.Add(r.step.Pause + readTime)
+	facts.Now, facts.Status = r.now, r.status(words)
+
+	before := dump(r.state)
+	state, step := Next(r.state, facts)
+	if after := dump(r.state); after != before {
+		r.t.Fatalf("Next has changed its argument from\n%s to\n%s", before, after)
+	}
+	if again, _ := Next(r.state, facts); !reflect.DeepEqual(state, again) {
+		r.t.Fatalf("Next has two results:\n%s\n%s", dump(state), dump(again))
+	}
+	r.state, r.step = state, step
+	r.print()
+}
+
+func dump(s State) string { return fmt.Sprintf("%+v %s %+v", s, s.Record.Encode(), s.clock) }
+
+// status returns a status with the stored record. Words such as "healthy=2" set its fields.
+func (r *run) status(words []string) *wire.RolloutStatus {
+	s := &wire.RolloutStatus{Rollout: &wire.Rollout{Phase: r.stored.StoredPhase, Token: token}, Stages: &wire.StageProgress{Trials: &wire.Trials{}}}
+	s.StoreRevision = 1
+	if st := r.stored.Stages; st != nil {
+		s.Rollout.Stage = new(st.Stage)
+	}
+	n, p := &s.Counts, s.Stages
+	counts := map[string][]*int64{
+		"healthy": {&n.Healthy, &p.Healthy, &p.Admitted, &p.Consumers},
+		"trying":  {&n.Trying, &p.Admitted, &p.Consumers},
+		"waiting": {&n.Waiting, &p.Consumers},
+		"lost":    {&n.Lost}, "unrelated": {&n.Refused, &n.Unrelated},
+		"more": {&p.More}, "vacant": {&p.Vacant}, "no-canary": {&p.NoCanary}, "unfilled": {&p.Trials.Unfilled},
+	}
+	for _, word := range words {
+		name, value, _ := strings.Cut(word, "=")
+		switch name {
+		case "no-answer":
+			return nil
+		case "refused":
+			n.Refused++
+			s.State = wire.RolloutRefused
+			s.Consumers = append(s.Consumers, consumerOf(value, wire.ConsumerRefused))
+		case "held", "held-sick", "held-passing": // a consumer of a service waits for its stage
+			c := consumerOf(value, wire.ConsumerWaiting)
+			c.Held, c.Running, c.Sick = []uint64{revision}, 1, name == "held-sick"
+			c.Revision, c.HasCheck = 1, name != "held"
+			s.Consumers = append(s.Consumers, c)
+		case "flaps":
+			s.FlapsAlone = true
+		case "blocked":
+			s.Blocked = true
+		case "untested":
+			p.Untested = true
+		case "relapse":
+			s.Untested = &wire.Untested{Case: wire.UntestedRelapse}
+		case "stage-fails":
+			p.Failure = "why"
+		case "stuck":
+			s.Rollout.Phase = wire.PhaseStuck
+		case "continued-by":
+			s.Rollout.Phase, s.Rollout.ContinuedBy = wire.PhaseStuck, value
+		case "only-sick":
+			p.HoldsOnlySick = true
+		case "aborted":
+			s.Rollout.Phase, s.Rollout.EndedBy = wire.PhaseRolledBack, "on-call"
+		case "bake-from":
+			p.Trials.BakeFrom = uint64(r.number(value))
+		case "survivor": // the only service has this process, or none
+			p.Trials.Survivors = []wire.Survivors{{Service: "web", Stopped: "web1", Processes: 1}}
+			if value != "none" {
+				p.Trials.Survivors[0].Reports = []uint64{uint64(r.number(value))}
+			}
+		default:
+			if counts[name] == nil {
+				r.t.Fatalf("unknown field %q", word)
+			}
+			for _, count := range counts[name] {
+				*count += r.number(value)
+			}
+		}
+	}
+	return s
+}
+
+func consumerOf(service, state string) wire.Consumer {
+	return wire.Consumer{ConsumerReport: wire.ConsumerReport{Prefixes: []string{service}, State: state}}
+}
+
+var (
+	actionNames = map[Action]string{
+		Watch: "watch", Wait: "wait", Admit: "admit", Save: "save", Bake: "bake", Check: "check",
+		Undo: "undo", Abort: "abort", Finish: "finish", Hold: "hold", Leave: "leave", Yield: "yield", EndUndo: "end undo",
+	}
+	failureNames = map[Failure]string{
+		Interrupted: "interrupted", Ended: "ended", LockLost: "lock lost", Refused: "refused", Died: "died",
+		StageFailed: "stage failed", Deserted: "deserted", Untested: "untested", Stalled: "stalled", Blocked: "blocked",
+		Relapsed: "relapsed", Flapped: "flapped", ShortLived: "short-lived",
+	}
+	noteNames = map[NoteKind]string{
+		StageBegun: "stage begun", NoCanary: "no canary", NobodyHeldBack: "nobody held back", Healthy: "healthy",
+		BakeSkipped: "bake skipped", TrialRepeated: "trial repeated", Stopped: "stopped", KeepsStopping: "keeps stopping",
+		StagesSkipped: "stages skipped",
+	}
+)
+
+func (r *run) print() {
+	text := actionNames[r.step.Action]
+	if r.step.Failure != NoFailure {
+		text += ": " + failureNames[r.step.Failure]
+	}
+	for _, note := range r.step.Notes {
+		text += " (" + noteNames[note.Kind] + ")"
+	}
+	isIdle := text == "watch" || text == "wait" && r.printed == text
+	if r.printed = text; !isIdle {
+		fmt.Fprintf(&r.out, "> %s %s\n", r.now.Sub(began).Truncate(time.Second), text)
+	}
+}
+
+func (r *run) duration(text string) time.Duration {
+	d, err := time.ParseDuration(text)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return d
+}
+
+func (r *run) number(text string) int64 {
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return n
+}
