@@ -54,7 +54,7 @@ RACE_TEST = CGO_ENABLED=1 FENCEKV_TEST_PROCESSES=1 $(GO) test -timeout 60m $(TES
 GO_TEST = $(if $(RACE),$(RACE_TEST),$(PLAIN_TEST))
 
 # The slowest packages start first.
-SLOWEST := ./cmd/fencekv ./cluster ./fsm ./internal/server ./httpapi
+SLOWEST := ./cmd/fencekv ./cluster ./fsm ./httpapi/server ./httpapi
 SYSTEM := ./test/system ./test/durability ./test/fault ./test/clients ./test/clients/contract ./test/clients/contract/network
 PACKAGES = $(SLOWEST) $(filter-out $(SLOWEST) $(SYSTEM),$(patsubst github.com/fencekv/fencekv/%,./%,$(shell $(GO) list -e ./...)))
 

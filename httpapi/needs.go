@@ -5,7 +5,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
-	"github.com/fencekv/fencekv/terraform"
+	"github.com/fencekv/fencekv/httpapi/terraform"
 )
 
 // needs returns what the caller of an endpoint must be allowed to do. It gets that from the path and the

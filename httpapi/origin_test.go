@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fencekv/fencekv/console"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/console"
 )
 
 // A node accepts the host name of another voter, but not because that voter claims the name. If

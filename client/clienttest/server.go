@@ -24,8 +24,8 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cluster"
-	"github.com/fencekv/fencekv/internal/lossy"
-	"github.com/fencekv/fencekv/internal/server"
+	"github.com/fencekv/fencekv/httpapi/server"
+	"github.com/fencekv/fencekv/httpapi/wire/lossy"
 )
 
 // startTimeout limits how long a node may take to start or stop. Usually it takes well under a

@@ -150,7 +150,7 @@ func commandArguments(cmd *cobra.Command, words []string) (args []string, open b
 // console, the clients for other languages and the runbook.
 func messages(t *testing.T) map[string][]string {
 	all := map[string][]string{}
-	for _, dir := range strings.Fields("client clients cluster cmd configuration console/static docs/operate/runbook.md fsm httpapi internal snapshot terraform") {
+	for _, dir := range strings.Fields("client clients cluster cmd configuration docs/operate/runbook.md fsm httpapi internal snapshot") {
 		err := filepath.WalkDir("../../"+dir, func(path string, entry fs.DirEntry, err error) error {
 			switch extension := filepath.Ext(path); {
 			case err != nil:

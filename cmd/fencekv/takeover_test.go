@@ -14,8 +14,8 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
+	"github.com/fencekv/fencekv/httpapi/server"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/server"
 )
 
 // shop has three instances of app/ with health checks, and a pipeline with the rights that the guides give to CI.

@@ -11,8 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fencekv/fencekv/configuration/rollouts/records"
+	"github.com/fencekv/fencekv/httpapi/server"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/server"
 )
 
 // forgeRecord returns a record that asks the leader to take back the last change of app/ at once, in the name of admin.

@@ -11,7 +11,7 @@
 # - advice says what to do on the command line, in at most 80 characters.
 # - meaning is for docs/reference/errors.md, if the first sentence of the text won't do.
 # - console says in the past tense why a request was refused. Sentences with facts of the decision
-#   are in console/static/pages/refusals/wording.js.
+#   are in httpapi/console/static/pages/refusals/wording.js.
 
 - code: invalid_request
   status: 400

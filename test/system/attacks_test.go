@@ -79,7 +79,7 @@ var attacks = []struct {
 }
 
 // TestAttacks tries to exhaust the leader in several ways, from another address than an honest writer. It
-// prints what the writer notices. Tests of httpapi and internal/server check the answers to the attackers.
+// prints what the writer notices. Tests of httpapi and httpapi/server check the answers to the attackers.
 //
 // The attacker runs in another process with the lowest priority. On a real network, it would not share
 // processors with the nodes.

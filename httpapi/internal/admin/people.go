@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/accessinput"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/internal/view"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/accessinput"
 )
 
 func signedInOf(state *fsm.State, p *fsm.Person) wire.SignedIn {

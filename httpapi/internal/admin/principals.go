@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/accessinput"
 	"github.com/fencekv/fencekv/httpapi/internal/access"
 	"github.com/fencekv/fencekv/httpapi/internal/answer"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
@@ -15,7 +16,6 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/store"
 	"github.com/fencekv/fencekv/httpapi/internal/view"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/accessinput"
 	"github.com/fencekv/fencekv/internal/text/accessjson"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
+	"github.com/fencekv/fencekv/httpapi/terraform"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/terraform"
 )
 
 // slowestTransfer is how many bytes of a Terraform state a caller must send or read in a second.
@@ -178,7 +178,7 @@ func (t *TerraformCall) Lock() error {
 }
 
 // isFromTool reports whether the request has the headers of Terraform. It doesn't name itself, and
-// OpenTofu sends the same ones. See terraform/DESIGN.md.
+// OpenTofu sends the same ones. See httpapi/terraform/DESIGN.md.
 func (t *TerraformCall) isFromTool() bool {
 	return call.IsUnnamedGoProgram(t.Request) && t.Header.Get(wire.HeaderContentMD5) != ""
 }

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/state/accessinput"
+	"github.com/fencekv/fencekv/httpapi/accessinput"
 	"github.com/fencekv/fencekv/internal/sys/envproxy"
 )
 

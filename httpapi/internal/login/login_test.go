@@ -26,7 +26,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/state/accessinput"
+	"github.com/fencekv/fencekv/httpapi/accessinput"
 	"github.com/fencekv/fencekv/internal/trouble"
 	"github.com/fencekv/fencekv/test/kit/issuer"
 )

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/accessinput"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/accessinput"
 	"github.com/fencekv/fencekv/test/kit/provider"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/state/accessinput"
+	"github.com/fencekv/fencekv/httpapi/accessinput"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/server"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/server"
 	"github.com/fencekv/fencekv/snapshot"
 	"github.com/fencekv/fencekv/test/kit/bubble"
 	"github.com/fencekv/fencekv/test/kit/harness"

@@ -21,8 +21,8 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cluster"
-	"github.com/fencekv/fencekv/internal/lossy"
-	"github.com/fencekv/fencekv/internal/server"
+	"github.com/fencekv/fencekv/httpapi/server"
+	"github.com/fencekv/fencekv/httpapi/wire/lossy"
 	"github.com/fencekv/fencekv/test/kit/harness"
 	"github.com/fencekv/fencekv/test/kit/sim"
 )

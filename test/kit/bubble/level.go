@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"regexp"
 
-	"github.com/fencekv/fencekv/internal/server"
+	"github.com/fencekv/fencekv/httpapi/server"
 )
 
 // AmongPeersOf makes a node believe that its peers know only this level. A cluster of several such nodes stays at it.

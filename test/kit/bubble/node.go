@@ -14,7 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/cluster/transport"
-	"github.com/fencekv/fencekv/internal/server"
+	"github.com/fencekv/fencekv/httpapi/server"
 	"github.com/fencekv/fencekv/test/kit/harness"
 	"github.com/fencekv/fencekv/test/kit/sim"
 )

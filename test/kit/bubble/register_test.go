@@ -19,8 +19,8 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/server"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/server"
 	"github.com/fencekv/fencekv/test/kit/bubble"
 	"github.com/fencekv/fencekv/test/kit/harness"
 	"github.com/fencekv/fencekv/test/kit/sim"

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/server"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/server"
 	"github.com/fencekv/fencekv/test/kit/bubble"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )

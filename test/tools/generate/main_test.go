@@ -64,7 +64,7 @@ func TestNewDeclarations(t *testing.T) {
 			codesFile, "\n\n", "- {code: gilded, status: 400, exit: 2, rules: [Conclusive], refusal: 99, console: It was gold.}\n",
 			[]string{
 				"clients/java/src/main/java/io/fencekv/Retries.java", "clients/javascript/lib/retries.js", "clients/python/src/fencekv/_retries.py",
-				"console/static/pages/refusals/wording.js", "docs/reference/errors.md", "fsm/codes_gen.go", routesFile, "httpapi/wire/codes_gen.go",
+				"docs/reference/errors.md", "fsm/codes_gen.go", "httpapi/console/static/pages/refusals/wording.js", routesFile, "httpapi/wire/codes_gen.go",
 			},
 		},
 	} {

@@ -17,10 +17,10 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/server"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/calltrace"
 	"github.com/fencekv/fencekv/internal/ops/doctor"
-	"github.com/fencekv/fencekv/internal/server"
 )
 
 // accessApp runs the commands of fencekv access.

@@ -8,8 +8,8 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/accessinput"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/accessinput"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 	"github.com/fencekv/fencekv/internal/text/yamlfile"
 )

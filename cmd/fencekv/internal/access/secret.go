@@ -18,9 +18,9 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/server"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/certs"
-	"github.com/fencekv/fencekv/internal/server"
 	"github.com/fencekv/fencekv/internal/sys/datadir"
 	"github.com/fencekv/fencekv/internal/sys/envproxy"
 )

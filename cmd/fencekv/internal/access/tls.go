@@ -19,8 +19,8 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/httpapi/server"
 	"github.com/fencekv/fencekv/internal/ops/authority"
-	"github.com/fencekv/fencekv/internal/server"
 	"github.com/fencekv/fencekv/internal/sys/datadir"
 	"github.com/fencekv/fencekv/internal/text/shell"
 )

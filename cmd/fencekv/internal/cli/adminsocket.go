@@ -6,8 +6,8 @@ import (
 	"net"
 	"net/http"
 
+	"github.com/fencekv/fencekv/httpapi/server"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/server"
 )
 
 // AdminTransport sends requests over the admin socket of the node with this data directory.

@@ -20,9 +20,9 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/flagfile"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/server"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/certs"
-	"github.com/fencekv/fencekv/internal/server"
 	"github.com/fencekv/fencekv/internal/text/shell"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )

@@ -3,7 +3,7 @@ package serve
 import (
 	"fmt"
 
-	"github.com/fencekv/fencekv/internal/server"
+	"github.com/fencekv/fencekv/httpapi/server"
 	"github.com/fencekv/fencekv/internal/sys/datadir"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 )

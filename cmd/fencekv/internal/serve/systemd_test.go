@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/fencekv/fencekv/cluster"
-	"github.com/fencekv/fencekv/internal/server"
+	"github.com/fencekv/fencekv/httpapi/server"
 )
 
 // If this fails, systemd kills a node that only waits for the others, or keeps one that answers nobody.

@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/terraform"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/terraform"
 )
 
 var seeds = flag.Uint64("seeds", 6, "how many random histories TestRaces tries")

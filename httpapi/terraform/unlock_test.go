@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/terraform"
+	"github.com/fencekv/fencekv/httpapi/terraform"
 )
 
 // If this fails, force-unlock reports success although the run can still replace the state, or it breaks
