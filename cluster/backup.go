@@ -16,9 +16,9 @@ import (
 
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/state/backupdir"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/internal/trouble"
+	"github.com/fencekv/fencekv/snapshot/backupdir"
 )
 
 // BackupPlan says where and how often a node makes backups. Each node makes its own.

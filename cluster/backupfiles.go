@@ -10,11 +10,11 @@ import (
 
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/state/backupdir"
-	"github.com/fencekv/fencekv/internal/state/backupfile"
 	"github.com/fencekv/fencekv/internal/sys/durable"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/snapshot"
+	"github.com/fencekv/fencekv/snapshot/backupdir"
+	"github.com/fencekv/fencekv/snapshot/backupfile"
 )
 
 // listFiles returns the backups that this node has made of a cluster, the oldest first. It notes in b.foreign

@@ -16,8 +16,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/state/backupdir"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
+	"github.com/fencekv/fencekv/snapshot/backupdir"
 )
 
 func newBackupKey(tb testing.TB) *keyfile.Keys {

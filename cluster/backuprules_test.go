@@ -12,9 +12,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/state/backupdir"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/internal/trouble"
+	"github.com/fencekv/fencekv/snapshot/backupdir"
 )
 
 // backupStory is a node that makes a backup every hour, and keeps two.

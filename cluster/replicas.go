@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/fencekv/fencekv/cluster/epoch"
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/state/epoch"
 )
 
 // A replica is a member that gets no vote until an operator promotes it. It follows the log like any other

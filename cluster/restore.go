@@ -11,16 +11,16 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/fencekv/fencekv/cluster/epoch"
 	"github.com/fencekv/fencekv/cluster/internal/lifetime"
 	"github.com/fencekv/fencekv/cluster/internal/machine"
 	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/state/backupfile"
-	"github.com/fencekv/fencekv/internal/state/epoch"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/internal/sys/memory"
 	"github.com/fencekv/fencekv/snapshot"
+	"github.com/fencekv/fencekv/snapshot/backupfile"
 )
 
 // RestoreOrder says how an image is to be restored.

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fencekv/fencekv/cluster/epoch"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/state/epoch"
 )
 
 // TestLeastNumber: the lowest number after a restore must be above all tokens issued before. So it

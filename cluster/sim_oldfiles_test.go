@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fencekv/fencekv/cluster/epoch"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/state/epoch"
 )
 
 // toToday sets the wall clocks to a time that has an epoch. A bubble begins in the year 2000.

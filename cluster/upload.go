@@ -10,10 +10,10 @@ import (
 
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/state/backupfile"
-	"github.com/fencekv/fencekv/internal/state/format1"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/snapshot"
+	"github.com/fencekv/fencekv/snapshot/backupfile"
+	"github.com/fencekv/fencekv/snapshot/format1"
 )
 
 // imagePattern names the file of an upload. If a crash leaves one behind, the next start removes it.

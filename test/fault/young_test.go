@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fencekv/fencekv/cluster/epoch"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/epoch"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 

@@ -8,13 +8,13 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/fencekv/fencekv/cluster/epoch"
 	"github.com/fencekv/fencekv/cluster/internal/lifetime"
 	"github.com/fencekv/fencekv/cluster/internal/machine"
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/fsm/codec"
-	"github.com/fencekv/fencekv/internal/state/epoch"
 )
 
 // Continuity keeps a cluster that starts from old copies of its disks from issuing tokens again.

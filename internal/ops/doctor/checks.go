@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fencekv/fencekv/cluster/epoch"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/epoch"
 	"github.com/fencekv/fencekv/internal/trouble"
 )
 

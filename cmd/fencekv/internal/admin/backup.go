@@ -11,11 +11,11 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/backupdir"
-	"github.com/fencekv/fencekv/internal/state/backupfile"
-	"github.com/fencekv/fencekv/internal/state/format1"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/snapshot"
+	"github.com/fencekv/fencekv/snapshot/backupdir"
+	"github.com/fencekv/fencekv/snapshot/backupfile"
+	"github.com/fencekv/fencekv/snapshot/format1"
 )
 
 // imageInfo describes a backup.

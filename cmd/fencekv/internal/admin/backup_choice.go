@@ -17,11 +17,11 @@ import (
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/internal/state/backupdir"
-	"github.com/fencekv/fencekv/internal/state/backupfile"
-	"github.com/fencekv/fencekv/internal/state/format1"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/snapshot"
+	"github.com/fencekv/fencekv/snapshot/backupdir"
+	"github.com/fencekv/fencekv/snapshot/backupfile"
+	"github.com/fencekv/fencekv/snapshot/format1"
 )
 
 // backupChoice finds the newest good backup in a directory.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/backupdir"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
+	"github.com/fencekv/fencekv/snapshot/backupdir"
 )
 
 // backupEncryption chooses the keys for which fencekv backup encrypts.

@@ -15,9 +15,9 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/backupdir"
-	"github.com/fencekv/fencekv/internal/state/backupfile"
 	"github.com/fencekv/fencekv/internal/state/storeid"
+	"github.com/fencekv/fencekv/snapshot/backupdir"
+	"github.com/fencekv/fencekv/snapshot/backupfile"
 )
 
 func RestoreCommand(a *cli.App) *cobra.Command {

@@ -13,8 +13,8 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/format1"
 	"github.com/fencekv/fencekv/snapshot"
+	"github.com/fencekv/fencekv/snapshot/format1"
 )
 
 // accessWarnings says who had access when the backup was made, and has none after the restore. The lines are the

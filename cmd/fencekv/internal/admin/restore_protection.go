@@ -9,7 +9,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/backupdir"
+	"github.com/fencekv/fencekv/snapshot/backupdir"
 )
 
 // checkOlderBackup does for a backup below format 7 what the node does for newer ones. The cluster may have nodes

@@ -21,13 +21,13 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/internal/certs"
-	"github.com/fencekv/fencekv/internal/state/backupfile"
 	"github.com/fencekv/fencekv/internal/sys/datadir"
 	"github.com/fencekv/fencekv/internal/sys/durable"
 	"github.com/fencekv/fencekv/internal/sys/envproxy"
 	"github.com/fencekv/fencekv/internal/sys/platform"
 	"github.com/fencekv/fencekv/internal/text/shell"
 	"github.com/fencekv/fencekv/snapshot"
+	"github.com/fencekv/fencekv/snapshot/backupfile"
 )
 
 // describeError explains an error that does not come from a node. An error of several lines has its own advice.

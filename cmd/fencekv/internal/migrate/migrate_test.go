@@ -8,8 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/state/format1"
 	"github.com/fencekv/fencekv/snapshot"
+	"github.com/fencekv/fencekv/snapshot/format1"
 )
 
 // TestContentsFitTheSizeLimit gives the store a limit below its contents, as on a machine with little

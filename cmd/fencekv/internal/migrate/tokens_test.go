@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/state/format1"
+	"github.com/fencekv/fencekv/snapshot/format1"
 )
 
 // If this fails, an operator who goes back and migrates again gives two holders the same token.

@@ -13,8 +13,8 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/state/backupfile"
-	"github.com/fencekv/fencekv/internal/state/format1"
+	"github.com/fencekv/fencekv/snapshot/backupfile"
+	"github.com/fencekv/fencekv/snapshot/format1"
 )
 
 // Backup is the flag --from-backup, with the key file that opens it.

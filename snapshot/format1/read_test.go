@@ -21,7 +21,7 @@ import (
 // The tests in test/compat check what a node makes of the frozen backups.
 func frozen(t *testing.T, name string) []byte {
 	t.Helper()
-	file, err := os.ReadFile("../../../test/compat/testdata/0fc8240/" + name)
+	file, err := os.ReadFile("../../test/compat/testdata/0fc8240/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,10 +15,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/state/backupfile"
 	"github.com/fencekv/fencekv/internal/sys/durable"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/snapshot"
+	"github.com/fencekv/fencekv/snapshot/backupfile"
 )
 
 // Extension ends the name of a scheduled backup. That of an encrypted one goes on with AgeExtension.

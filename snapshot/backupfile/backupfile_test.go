@@ -16,9 +16,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/state/format1"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/snapshot"
+	"github.com/fencekv/fencekv/snapshot/format1"
 )
 
 const chunk = 64 << 10 // of age, without its tag of 16 bytes
@@ -115,7 +115,7 @@ func TestDamage(t *testing.T) {
 	for name, plain := range map[string][]byte{
 		"one chunk":     backupOf(10),
 		"three chunks":  backupOf(2 * chunk),
-		"release 0.1.0": must(os.ReadFile("../../../test/compat/testdata/0fc8240/first.backup")),
+		"release 0.1.0": must(os.ReadFile("../../test/compat/testdata/0fc8240/first.backup")),
 	} {
 		file := encrypt(t, plain, keys.Recipient())
 		if err := verify(bytes.NewReader(file), keys); err != nil {
