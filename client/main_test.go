@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/local"
 )
 
 // TestMain gives the examples one empty store, so each needs its own keys. The node is another process,

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/authority"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/ops/authority"
 )
 
 // If this fails, a program must restart whenever its certificate or its CA is replaced, or some of

@@ -91,8 +91,8 @@ growth: ## processor time and memory of commands as files and trees grow tenfold
 	$(GO) test ./test/system -run 'TestGrowth$$' -count=1 -v -timeout 30m -args -growth
 
 comparison: build bin/etcd ## late writes and lost updates in fencekv, etcd, Redis and SQL databases; writes docs/understand/comparison.md
-	cd conformance && $(GO) run . compare -write
-	cd conformance && $(GO) run . experiment -write -duration $(or $(DURATION),1m)
+	cd test/conformance && $(GO) run . compare -write
+	cd test/conformance && $(GO) run . experiment -write -duration $(or $(DURATION),1m)
 
 freeze: ## writes the frozen files of a release that is new in test/compat/release.go; never overwrites any
 	$(GO) test ./test/compat -run 'TestFreeze$$' -count=1 -v -timeout 30m -args -releases -freeze

@@ -72,7 +72,7 @@ modules: $(BUILT) ## client/buckets on mock servers, and client/koanf
 	cd client/koanf && $(PLAIN_TEST) -count=1 ./...
 
 conformance: build ## does every installed store still answer late writes as docs/understand/comparison.md says?
-	cd conformance && $(GO) run . check
+	cd test/conformance && $(GO) run . check
 
 matrix: $(BUILT) ## installs current databases, runtimes and tools, and tests with each; ROW=deno runs one row of test/kit/counterparts/matrix.txt
 	$(WITH_BINARY) GO='$(GO)' test/kit/counterparts/matrix $(ROW)

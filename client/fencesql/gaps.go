@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/client/internal/logs"
-	"github.com/fencekv/fencekv/internal/sqlguard/pgcheck"
+	"github.com/fencekv/fencekv/internal/pgcheck"
 )
 
 // gapOfOldGuard replaces fencekv_gaps for the guards before version 3. Their age is a gap only if a

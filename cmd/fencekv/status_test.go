@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/local"
 )
 
 // If this fails, an operator who knows one address can't see or follow the cluster when a node dies.

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/cluster"
+	"github.com/fencekv/fencekv/cmd/fencekv/authority"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/ops/authority"
 )
 
 // If this fails, a node is ready but refuses the clients that call it by one of its names.

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/fencekv/fencekv/cmd/fencekv/authority"
 	"github.com/fencekv/fencekv/internal/certs"
-	"github.com/fencekv/fencekv/internal/ops/authority"
 )
 
 // If this fails, a new node sends its join secret to whoever answers at the address of the cluster, or it

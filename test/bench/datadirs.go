@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/local"
 )
 
 // dataDir is the data directory of a node of fencekv.

@@ -10,7 +10,7 @@ import (
 	"os/exec"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/local"
 )
 
 // delays are the measured medians of a setting without load.

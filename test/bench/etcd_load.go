@@ -11,7 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 
-	"github.com/fencekv/fencekv/internal/ops/load"
+	"github.com/fencekv/fencekv/cmd/fencekv/load"
 )
 
 // The fence holds the token of the lock whose owner writes.

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
-	"github.com/fencekv/fencekv/internal/ops/load"
-	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/cmd/fencekv/load"
+	"github.com/fencekv/fencekv/internal/local"
 )
 
 // fencekv is a cluster of fencekv processes with their default settings.

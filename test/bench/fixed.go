@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fencekv/fencekv/internal/ops/load"
+	"github.com/fencekv/fencekv/cmd/fencekv/load"
 )
 
 // Between regions, latencies at a fixed rate should stay within these multiples of the limit.

@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/fencekv/fencekv/internal/ops/load"
-	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/cmd/fencekv/load"
+	"github.com/fencekv/fencekv/internal/local"
 )
 
 const natsBucket = "bench"

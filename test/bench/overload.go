@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/local"
 	"github.com/fencekv/fencekv/test/bench/fleet"
 	"github.com/fencekv/fencekv/test/bench/overload"
 )

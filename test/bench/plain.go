@@ -14,8 +14,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/load"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/ops/load"
 )
 
 // plainLoad is a service that knows nothing of our clients. It uses net/http with HTTP/1.1, and never retries.

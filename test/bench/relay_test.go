@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/ops/load"
+	"github.com/fencekv/fencekv/cmd/fencekv/load"
 )
 
 // A relay that held up its sender would limit the bandwidth, and one that is early would flatter a store.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/ops/load"
+	"github.com/fencekv/fencekv/cmd/fencekv/load"
 )
 
 // row is one kind of work in the comparison with the peers.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/ops/load"
+	"github.com/fencekv/fencekv/cmd/fencekv/load"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/local"
 )
 
 // setting is the network and the disks of a cluster. Callers reach its leader without a delay.

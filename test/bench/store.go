@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/ops/load"
-	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/cmd/fencekv/load"
+	"github.com/fencekv/fencekv/internal/local"
 )
 
 // Work that both stores do.

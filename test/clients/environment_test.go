@@ -23,7 +23,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
-	"github.com/fencekv/fencekv/internal/ops/authority"
+	"github.com/fencekv/fencekv/cmd/fencekv/authority"
 	"github.com/fencekv/fencekv/test/kit/counterparts"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )

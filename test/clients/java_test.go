@@ -25,8 +25,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fencekv/fencekv/cmd/fencekv/authority"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/ops/authority"
 	"github.com/fencekv/fencekv/test/kit/harness"
 	"github.com/fencekv/fencekv/test/kit/issuer"
 	"github.com/fencekv/fencekv/test/kit/jvm"

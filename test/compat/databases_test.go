@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
-	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/mysqlguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/pgguard"
 	"github.com/fencekv/fencekv/test/kit/harness"
 	"github.com/fencekv/fencekv/test/kit/servers"
 )

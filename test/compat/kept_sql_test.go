@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/client/fencesql"
-	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/pgguard"
 )
 
 func writeFenceSQL(d *desk) {

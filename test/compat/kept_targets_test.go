@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/local"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/ops/doctor"
+	"github.com/fencekv/fencekv/cmd/fencekv/doctor"
 	"github.com/fencekv/fencekv/test/deploy/machine"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )

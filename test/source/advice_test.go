@@ -27,7 +27,7 @@ func adviceRule() rule {
 	check := func(t tree) (found []string) {
 		commands := commandNames(t)
 		for _, f := range t.files {
-			if f.test() || strings.HasPrefix(f.path, "test/") || strings.HasPrefix(f.path, "conformance/") {
+			if f.test() || strings.HasPrefix(f.path, "test/") {
 				continue
 			}
 			ast.Inspect(f.syntax, func(n ast.Node) bool {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/client/fencesql"
-	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/pgguard"
 )
 
 // greeters are poolers whose process IDs can make them look like no pooler. The other tests have a random ID.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/mysqlguard"
 	"github.com/fencekv/fencekv/test/kit/servers"
 )
 

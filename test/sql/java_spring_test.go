@@ -4,7 +4,7 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/pgguard"
 )
 
 // If this fails, the beans of a Spring application write without their thread's token, commit what

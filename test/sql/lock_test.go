@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client/fencesql"
+	"github.com/fencekv/fencekv/cmd/fencekv/pgguard"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
 	"github.com/fencekv/fencekv/test/kit/harness"
 	"github.com/fencekv/fencekv/test/kit/page"
 	"github.com/fencekv/fencekv/test/kit/proxy"

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/mysqlguard"
 	"github.com/fencekv/fencekv/test/kit/servers"
 )
 

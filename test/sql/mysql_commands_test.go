@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/client/clienttest"
-	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/mysqlguard"
 	"github.com/fencekv/fencekv/test/kit/counterparts"
 	"github.com/fencekv/fencekv/test/kit/page"
 )

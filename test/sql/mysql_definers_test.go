@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/mysqlguard"
 )
 
 // mariaMigration creates an object of each kind. The triggers show their order, their mode and their encoding.

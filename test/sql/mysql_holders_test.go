@@ -15,7 +15,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/mysqlguard"
 	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
-	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/mysqlguard"
 )
 
 var mariaHolders = flag.Int64("mysql-holders", 15, "how many holders must write in the test with random pauses")

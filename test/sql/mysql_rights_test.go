@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/mysqlguard"
 )
 
 // administratorRights returns the statements that grant what the help of protect lists.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/client/clienttest"
-	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/mysqlguard"
 	"github.com/fencekv/fencekv/test/compat/frozen"
 	"github.com/fencekv/fencekv/test/kit/servers"
 )

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/client/clienttest"
-	"github.com/fencekv/fencekv/internal/ops/local"
-	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
-	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/mysqlguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/pgguard"
+	"github.com/fencekv/fencekv/internal/local"
 )
 
 // guarded is a database of either kind. Its tables are a, b, c and unused.

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/pgguard"
 )
 
 // If this fails, a refusal behind a leaking PgBouncer comes after a change, or has no way through.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/client/clienttest"
-	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/pgguard"
 )
 
 const somebodyWaits = `EXISTS (SELECT FROM pg_locks JOIN pg_stat_activity USING (pid) WHERE NOT granted AND datname = current_database())`

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client/fencesql"
-	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/pgguard"
 )
 
 // raise is the guard that docs/develop/databases.md gives to other languages.

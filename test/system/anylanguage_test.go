@@ -18,7 +18,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/local"
 	"github.com/fencekv/fencekv/test/kit/harness"
 	"github.com/fencekv/fencekv/test/kit/page"
 	"github.com/fencekv/fencekv/test/kit/proxy"

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fencekv/fencekv/cmd/fencekv/doctor"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/ops/doctor"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 

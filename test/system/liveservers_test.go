@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
-	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/local"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 

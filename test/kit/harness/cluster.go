@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/local"
 )
 
 // Cluster is a cluster of real processes. It ends with its test. If the test failed, it shows the

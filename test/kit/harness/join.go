@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/local"
 )
 
 // Add starts one more node with new addresses and no data. It joins the cluster of via. If via is

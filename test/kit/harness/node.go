@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/local"
 )
 
 // Node is one fencekv process with its data directory, and the proxies in front of it. Kill and

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fencekv/fencekv/cmd/fencekv/doctor"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/ops/doctor"
 )
 
 // surveyLimit is the most that a node that hangs can delay access ls.

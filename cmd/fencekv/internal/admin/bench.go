@@ -13,8 +13,8 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/load"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/ops/load"
 )
 
 // checkLoad checks the flags of bench.

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/internal/ops/survey"
+	"github.com/fencekv/fencekv/cmd/fencekv/survey"
 )
 
 func ReadyCommand(a *cli.App) *cobra.Command {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
-	"github.com/fencekv/fencekv/internal/ops/survey"
+	"github.com/fencekv/fencekv/cmd/fencekv/survey"
 )
 
 // Survey asks every member for its status, with the credential of c and a timeout for each request. It

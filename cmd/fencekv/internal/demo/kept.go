@@ -5,7 +5,7 @@ import (
 	"os"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/local"
 	"github.com/fencekv/fencekv/internal/sys/datadir"
 )
 

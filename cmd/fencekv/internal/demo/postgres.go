@@ -16,8 +16,8 @@ import (
 	"syscall"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/internal/ops/local"
-	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/pgguard"
+	"github.com/fencekv/fencekv/internal/local"
 	"github.com/fencekv/fencekv/internal/sys/platform"
 	"github.com/fencekv/fencekv/internal/text/shell"
 )

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/ops/local"
-	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/pgguard"
+	"github.com/fencekv/fencekv/internal/local"
 )
 
 // postgresServer is a temporary PostgreSQL. It asks for no password, so it listens only on a socket in

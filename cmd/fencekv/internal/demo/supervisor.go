@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
-	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/local"
 )
 
 var (

@@ -9,7 +9,7 @@ import (
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/pgguard"
 )
 
 func PostgresCommand(a *cli.App) *cobra.Command {

@@ -12,7 +12,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/mysqlguard"
 	"github.com/fencekv/fencekv/internal/text/shell"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/fencesql"
-	"github.com/fencekv/fencekv/internal/sqlguard/pgcheck"
-	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
+	"github.com/fencekv/fencekv/cmd/fencekv/pgguard"
+	"github.com/fencekv/fencekv/internal/pgcheck"
 )
 
 const (

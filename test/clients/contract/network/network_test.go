@@ -18,7 +18,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/clienttest"
-	"github.com/fencekv/fencekv/internal/ops/authority"
+	"github.com/fencekv/fencekv/cmd/fencekv/authority"
 	"github.com/fencekv/fencekv/test/kit/proxy"
 	"github.com/fencekv/fencekv/test/kit/stall"
 )

@@ -13,8 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fencekv/fencekv/cluster/epoch"
+	"github.com/fencekv/fencekv/cmd/fencekv/survey"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/ops/survey"
 	"github.com/fencekv/fencekv/internal/trouble"
 )
 

@@ -1,4 +1,4 @@
-module github.com/fencekv/fencekv/conformance
+module github.com/fencekv/fencekv/test/conformance
 
 go 1.26.0
 

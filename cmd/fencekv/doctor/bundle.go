@@ -15,8 +15,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fencekv/fencekv/cmd/fencekv/survey"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/ops/survey"
 )
 
 // Bundle has what somebody else needs to understand a problem of a cluster.

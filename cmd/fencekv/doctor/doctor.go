@@ -14,9 +14,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fencekv/fencekv/cmd/fencekv/survey"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/ops/survey"
 )
 
 // Result is how a check ended.

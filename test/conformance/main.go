@@ -57,11 +57,11 @@ func run(ctx context.Context, args []string) error {
 	}
 	var o options
 	f := flag.NewFlagSet(args[0], flag.ContinueOnError)
-	f.StringVar(&o.fencekv, "fencekv", "../bin/fencekv", "`binary` of fencekv")
-	f.StringVar(&o.etcd, "etcd", "../bin/etcd", "`binary` of etcd")
-	f.StringVar(&o.docs, "docs", "../docs", "`folder` of the manual")
+	f.StringVar(&o.fencekv, "fencekv", "../../bin/fencekv", "`binary` of fencekv")
+	f.StringVar(&o.etcd, "etcd", "../../bin/etcd", "`binary` of etcd")
+	f.StringVar(&o.docs, "docs", "../../docs", "`folder` of the manual")
 	f.BoolVar(&o.write, "write", false, "write the results into comparison.md")
-	f.StringVar(&o.history, "history", "../bin/comparison-history.txt", "`file` into which -write puts the stories and every step")
+	f.StringVar(&o.history, "history", "../../bin/comparison-history.txt", "`file` into which -write puts the stories and every step")
 	f.StringVar(&o.only, "only", "", "use only the stores with this `text` in their names")
 	f.DurationVar(&o.duration, "duration", time.Minute, "how long to run each experiment")
 	if err := f.Parse(args[1:]); err != nil {

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/fencekv/fencekv/cmd/fencekv/survey"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/ops/survey"
 )
 
 // problemUnseen is the problem of a Note about consumers that may not report.

@@ -1,6 +1,6 @@
 package doctor
 
-import "github.com/fencekv/fencekv/internal/ops/survey"
+import "github.com/fencekv/fencekv/cmd/fencekv/survey"
 
 const twoClustersAdvice = "Clients that use both can hold the same lock twice. Give them the addresses of one cluster only. " +
 	"After `fencekv recover`, keep the recovered node, and stop the old cluster's nodes."

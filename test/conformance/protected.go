@@ -11,8 +11,8 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/fencesql"
+	"github.com/fencekv/fencekv/cmd/fencekv/pgguard"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
 )
 
 // protectedStore is PostgreSQL as docs/develop/postgres.md shows. A table has one lock, so each lock has its own

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fencekv/fencekv/cmd/fencekv/survey"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/ops/survey"
 )
 
 // NodeCertificate is a certificate that a node depends on, and that needs a renewal.

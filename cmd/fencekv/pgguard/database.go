@@ -16,7 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn/ctxwatch"
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"github.com/fencekv/fencekv/internal/sqlguard/pgcheck"
+	"github.com/fencekv/fencekv/internal/pgcheck"
 )
 
 // Database is a PostgreSQL database, reached directly or through a pooler.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fencekv/fencekv/internal/ops/authority"
+	"github.com/fencekv/fencekv/cmd/fencekv/authority"
 )
 
 // If this fails, fencekv reaches another server than the user has named, or with less TLS.
