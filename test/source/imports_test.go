@@ -12,161 +12,32 @@ import (
 // module is the path of this module.
 const module = "github.com/fencekv/fencekv"
 
-// imports says which packages of this module a package may import. A package that is not
-// listed follows the rules of the one above it: examples/cron those of examples. Tests may
-// import more.
-func imports() map[string][]string {
-	return map[string][]string{
-		"cmd": {
-			"internal/text/jsonerror", "internal/text/lazy",
-			"fsm", "snapshot", "cluster", "httpapi/wire", "client", "internal/state/packing",
-			"internal/ops/authority", "internal/state/backupdir", "internal/state/backupfile", "internal/certs", "internal/sys/durable", "internal/ops/load", "internal/ops/local", "internal/sys/memory",
-			"internal/text/accessjson", "internal/state/accessinput", "internal/cacheorigin", "internal/calltrace", "internal/sys/datadir", "internal/sys/keyfile", "internal/sys/envproxy", "internal/state/format1", "cmd/fencekv/internal/migrate",
-			"internal/ops/doctor", "internal/text/document", "internal/server", "internal/ops/survey", "internal/text/textfile", "internal/trouble", "internal/text/yamlfile", "internal/sys/platform",
-			"internal/state/canaries", "internal/state/history", "internal/state/jobs", "internal/sqlguard/mysqlguard", "internal/sqlguard/pgcheck", "internal/sqlguard/pgguard", "internal/text/redact", "internal/text/shell", "internal/state/rollouts", "internal/state/steering", "internal/state/storeid", "internal/version",
-		},
-		"cmd/fencekv/internal/migrate": {"cluster", "cluster/storage", "fsm", "snapshot", "internal/sys/datadir", "internal/sys/durable", "internal/state/epoch", "internal/state/format1", "internal/ops/local", "internal/sys/randomid", "internal/sys/platform"},
-
-		"httpapi":            {"internal/state/canaries", "internal/text/jsonerror", "internal/text/lazy", "internal/text/redact", "internal/sys/worker", "cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/text/accessjson", "internal/state/accessinput", "internal/state/briefid", "internal/text/document", "internal/sys/envproxy", "internal/state/history", "internal/state/jobs", "internal/sys/randomid", "internal/sys/memory", "internal/state/rollouts", "internal/state/steering", "internal/state/storeid", "internal/trouble", "internal/text/shell"},
-		"terraform":          {"fsm", "schema", "httpapi/wire", "internal/sys/randomid", "internal/text/shell"},
-		"console":            {"clients/javascript"},
-		"clients/javascript": {},
-		"httpapi/wire":       {"internal/sys/worker"},
-		"cluster":            {"internal/sys/coarse", "cluster/storage", "cluster/transport", "fsm", "snapshot", "internal/state/backupdir", "internal/state/backupfile", "internal/certs", "internal/sys/bulk", "internal/sys/datadir", "internal/sys/dirkeys", "internal/sys/keyfile", "internal/sys/envproxy", "internal/state/epoch", "internal/state/format1", "internal/sys/durable", "internal/sys/randomid", "internal/sys/memory", "internal/sys/platform", "internal/state/storeid", "internal/trouble", "internal/text/shell"},
-		"cluster/storage":    {"internal/sys/bulk", "internal/sys/dirkeys", "internal/sys/durable", "internal/sys/memory", "internal/sys/platform"},
-		"cluster/transport":  {"internal/sys/coarse", "internal/sys/lookup", "internal/certs", "internal/sys/socket", "internal/sys/memory", "internal/trouble"},
-		"schema":             {"fsm", "internal/state/jobs", "internal/text/document", "internal/text/textfile"},
-		"snapshot":           {"fsm", "internal/state/shortrecord"},
-		"fsm":                {"internal/state/packing", "internal/state/treediff", "internal/state/briefid", "internal/state/shortrecord", "internal/text/document"},
-		"client":             {"internal/text/jsonerror", "internal/text/lazy", "internal/sys/lookup", "httpapi/wire", "internal/sqlguard/pgcheck", "internal/state/jobs", "internal/state/briefid", "internal/cacheorigin", "internal/calltrace", "internal/certs", "internal/text/document", "internal/sys/envproxy", "internal/sys/randomid", "internal/text/redact", "internal/text/textfile", "internal/version", "internal/text/yamlfile", "client/internal/fault", "client/internal/logs", "client/internal/traffic", "client/internal/turns", "client/internal/nodes", "client/internal/links", "client/internal/ways"},
-		// The client's machinery, which must not know Client.
-		"client/internal/fault":   {},
-		"client/internal/logs":    {},
-		"client/internal/traffic": {},
-		"client/internal/turns":   {},
-		"client/internal/nodes":   {"client/internal/fault", "client/internal/traffic"},
-		"client/internal/links":   {"client/internal/fault", "httpapi/wire"},
-		"client/internal/ways":    {"client/internal/fault", "client/internal/logs", "client/internal/traffic", "client/internal/nodes", "client/internal/links", "httpapi/wire", "internal/certs", "internal/sys/coalesce", "internal/sys/envproxy", "internal/sys/lookup"},
-		// A server inside its users' tests. Nothing that is released imports it.
-		"client/clienttest":            {"client", "cluster", "internal/lossy", "internal/server"},
-		"examples":                     {"client", "httpapi/wire"},
-		"internal/text/accessjson":     {"internal/text/jsonerror"},
-		"internal/text/jsonerror":      {},
-		"internal/state/accessinput":   {"fsm", "httpapi/wire"},
-		"internal/ops/authority":       {"fsm", "internal/certs", "internal/sys/durable"},
-		"internal/state/backupdir":     {"internal/sys/durable", "snapshot", "internal/state/backupfile", "internal/sys/keyfile"},
-		"internal/state/backupfile":    {"internal/sys/keyfile"},
-		"internal/certs":               {"internal/text/textfile"},
-		"internal/ops/doctor":          {"fsm", "httpapi/wire", "internal/state/accessinput", "internal/state/epoch", "internal/state/jobs", "internal/ops/survey", "internal/sys/platform", "internal/trouble", "internal/text/shell"},
-		"internal/ops/survey":          {"client", "httpapi/wire", "internal/sys/envproxy", "internal/trouble"},
-		"internal/sys/bulk":            {},
-		"internal/sys/durable":         {"internal/sys/platform"},
-		"internal/sys/datadir":         {"internal/sys/durable", "internal/sys/platform", "internal/text/shell"},
-		"internal/text/document":       {"internal/text/lazy"},
-		"internal/text/lazy":           {},
-		"internal/state/epoch":         {"fsm"},
-		"internal/state/history":       {"fsm", "internal/text/document"},
-		"internal/state/format1":       {"fsm", "snapshot"},
-		"internal/ops/load":            {"client", "fsm", "httpapi/wire", "internal/sys/platform"},
-		"internal/state/jobs":          {"internal/text/document"},
-		"internal/state/storeid":       {},
-		"internal/state/shortrecord":   {},
-		"internal/state/briefid":       {},
-		"internal/state/packing":       {},
-		"internal/state/treediff":      {},
-		"internal/sys/coalesce":        {},
-		"internal/sys/coarse":          {},
-		"internal/cacheorigin":         {},
-		"internal/calltrace":           {},
-		"internal/sys/envproxy":        {},
-		"internal/ops/local":           {},
-		"internal/lossy":               {"httpapi/wire"},
-		"internal/sys/keyfile":         {"internal/sys/durable", "internal/text/textfile"},
-		"internal/sys/dirkeys":         {"internal/sys/keyfile"},
-		"internal/sys/memory":          {},
-		"internal/sqlguard/mysqlguard": {"internal/certs", "internal/text/lazy", "internal/text/shell", "internal/text/textfile"},
-		"internal/sqlguard/pgcheck":    {},
-		"internal/sqlguard/pgguard":    {"client", "internal/sqlguard/pgcheck"},
-		"internal/sys/platform":        {},
-		"internal/sys/randomid":        {},
-		"internal/text/redact":         {},
-		"internal/text/shell":          {},
-		"internal/state/rollouts":      {"fsm", "httpapi/wire", "internal/state/history"},
-		"internal/state/canaries":      {"fsm", "httpapi/wire", "internal/state/history", "internal/state/rollouts"},
-		"internal/state/steering":      {"httpapi/wire", "internal/state/rollouts"},
-		"internal/server":              {"cluster", "fsm", "httpapi", "httpapi/wire", "internal/certs", "internal/sys/coalesce", "internal/sys/durable", "internal/sys/socket", "internal/text/textfile", "internal/sys/platform", "internal/trouble", "internal/text/shell"},
-		"internal/text/yamlfile":       {"internal/text/textfile"},
-		"internal/sys/lookup":          {},
-		"internal/sys/socket":          {},
-		"internal/sys/worker":          {},
-		"internal/text/textfile":       {"internal/text/jsonerror"},
-		"internal/trouble":             {},
-		"internal/version":             {},
-		"test":                         {"internal/sys/keyfile", "fsm", "snapshot", "cluster", "httpapi", "httpapi/wire", "client", "internal/ops/authority", "internal/sys/durable", "internal/ops/local"},
-		"test/kit/sim":                 {"cluster/storage"},
-		"test/kit/scenario":            {"internal/state/canaries", "fsm", "snapshot", "httpapi/wire", "internal/state/history", "internal/state/rollouts"},
-		"test/kit/bubble":              {"client", "cluster", "cluster/storage", "cluster/transport", "httpapi/wire", "internal/lossy", "internal/server", "test", "test/kit/sim"},
-		"test/kit/nodetest":            {"fsm", "snapshot", "cluster/storage", "cluster/transport"},
-		// It has only tests, which read the Raft log of a release.
-		"test/compat/freeze": {},
-	}
+// isIn reports whether the package in dir is one of some folders, or lies in one.
+func isIn(dir string, folders ...string) bool {
+	return slices.ContainsFunc(folders, func(folder string) bool { return strings.HasPrefix(dir+"/", folder+"/") })
 }
 
-// listed returns the entry of imports that dir follows.
-func listed(dir string) (string, bool) {
-	for ; dir != "."; dir = path.Dir(dir) {
-		if _, ok := imports()[dir]; ok {
-			return dir, true
-		}
-	}
-	return "", false
+// layerOf returns the place of a package's folder from top to bottom, or -1.
+func layerOf(dir string) int {
+	layers := strings.Fields("test deploy examples cmd client clients httpapi configuration cluster snapshot fsm internal")
+	return slices.IndexFunc(layers, func(layer string) bool { return isIn(dir, layer) })
 }
 
-// groupsRule puts each entry of internal wholly below or wholly above cluster and httpapi.
-func groupsRule() rule {
-	below := []string{"sys", "text", "state", "cacheorigin", "calltrace", "certs", "compat", "trouble", "version"}
-	above := []string{"ops", "sqlguard", "server", "lossy"}
-	const main = 1
-	height := func(dir string) (height int, known bool) {
-		parts := strings.Split(dir+"/", "/")
-		switch {
-		case parts[0] == "internal" && slices.Contains(below, parts[1]):
-			return main - 1, true
-		case parts[0] == "internal":
-			return main + 1, slices.Contains(above, parts[1])
-		}
-		return main, parts[0] == "cluster" || parts[0] == "httpapi" && parts[1] != "wire"
+// mayImport says that imports point down, with two exceptions. Some folders may import even less.
+func mayImport(user, used string) bool {
+	switch {
+	case isIn(user, "configuration") && used == "httpapi/wire", user == "httpapi/console" && used == "clients/javascript":
+		return true
+	case isIn(user, "client/internal"):
+		return isIn(used, "client/internal", "httpapi/wire", "internal")
+	case isIn(user, "client", "examples") && user != "client/clienttest": // programs must not link a node
+		return isIn(used, "client", "httpapi/wire", "internal") && used != "client/clienttest"
+	case isIn(user, "httpapi/wire"):
+		return isIn(used, "httpapi/wire", "internal")
+	case isIn(user, "cluster/storage", "cluster/transport"):
+		return isIn(used, "internal")
 	}
-	check := func(t tree) (found []string) {
-		for _, f := range t.files {
-			user, known := height(path.Dir(f.path))
-			if !known && user != main {
-				found = append(found, f.path+": put its package into a group of internal")
-			}
-			for _, imported := range f.imports {
-				dir, ours := strings.CutPrefix(imported, module+"/")
-				if used, ranked := height(dir); ours && known && ranked && !f.test() && used > user {
-					found = append(found, fmt.Sprintf("%s: %s lies above it", f.path, dir))
-				}
-			}
-		}
-		return found
-	}
-	importing := func(dir string) string { return fmt.Sprintf("import _ %q", module+"/"+dir) }
-	return rule{
-		name: "groups", check: check,
-		bad: map[string]string{
-			"internal/misc/a.go":    "",
-			"internal/sys/x/a.go":   importing("cluster/storage"),
-			"internal/state/x/a.go": importing("internal/ops/load"),
-			"httpapi/a.go":          importing("internal/ops/doctor"),
-		},
-		good: map[string]string{
-			"internal/state/x/a.go": importing("httpapi/wire"),
-			"internal/server/a.go":  importing("cluster"),
-			"cluster/a.go":          importing("internal/sys/durable"),
-		},
-	}
+	return layerOf(used) >= layerOf(user)
 }
 
 // commandImports keeps the packages of the command line in layers. Those with commands import only
@@ -208,15 +79,13 @@ func layersRule(name, root string, shared []string) rule {
 func importsRule() rule {
 	check := func(t tree) (found []string) {
 		for _, f := range t.files {
-			user, known := listed(path.Dir(f.path))
-			if !known {
-				found = append(found, f.path+": its package is not in the table of imports")
-				continue
+			user := path.Dir(f.path)
+			if layerOf(user) < 0 {
+				found = append(found, f.path+": put it into one of the folders of ARCHITECTURE.md")
 			}
 			for _, imported := range f.imports {
-				dir, ours := strings.CutPrefix(imported, module+"/")
-				used, _ := listed(dir)
-				if ours && !f.test() && used != user && !slices.Contains(imports()[user], used) {
+				used, ours := strings.CutPrefix(imported, module+"/")
+				if ours && !f.test() && !mayImport(user, used) {
 					found = append(found, fmt.Sprintf("%s: %s must not import %s", f.path, user, used))
 				}
 			}
@@ -231,7 +100,9 @@ func importsRule() rule {
 			"cluster/a.go":              `import _ "github.com/fencekv/fencekv/httpapi/wire"`,
 			"cluster/storage/a.go":      `import _ "github.com/fencekv/fencekv/cluster/transport"`,
 			"cluster/transport/a.go":    `import _ "github.com/fencekv/fencekv/cluster/storage"`,
-			"httpapi/a.go":              `import _ "github.com/fencekv/fencekv/snapshot"`,
+			"httpapi/a.go":              `import _ "github.com/fencekv/fencekv/client"`,
+			"configuration/x/a.go":      `import _ "github.com/fencekv/fencekv/httpapi"`,
+			"internal/x/a.go":           `import _ "github.com/fencekv/fencekv/fsm"`,
 			"httpapi/wire/a.go":         `import _ "github.com/fencekv/fencekv/fsm"`,
 			"client/a.go":               `import _ "github.com/fencekv/fencekv/fsm"`,
 			"client/b.go":               `import _ "github.com/fencekv/fencekv/httpapi"`,
@@ -242,6 +113,7 @@ func importsRule() rule {
 		good: map[string]string{
 			"fsm/a.go":               `import _ "github.com/fencekv/fencekv/fsm/codec"`,
 			"fsm/a_test.go":          `import _ "github.com/fencekv/fencekv/snapshot"`,
+			"configuration/x/a.go":   `import _ "github.com/fencekv/fencekv/httpapi/wire"`,
 			"cluster/a.go":           `import _ "github.com/fencekv/fencekv/cluster/storage"`,
 			"httpapi/a.go":           `import _ "github.com/fencekv/fencekv/httpapi/wire"`,
 			"client/x/a.go":          `import _ "github.com/fencekv/fencekv/client"`,
@@ -305,17 +177,17 @@ func standardRule() rule {
 // librariesRule keeps each library that shapes the code around itself to one package.
 func librariesRule() rule {
 	users := map[string][]string{
-		"github.com/hashicorp/raft": {"cluster", "cluster/storage", "cluster/transport", "cmd/fencekv/internal/migrate", "test/compat/freeze", "test/kit/nodetest", "test/kit/sim"}, // raft-wal and raft-boltdb as well
+		"github.com/hashicorp/raft": {"cluster", "cmd/fencekv/internal/migrate", "test/compat/freeze", "test/kit/nodetest", "test/kit/sim"}, // raft-wal and raft-boltdb as well
 		"github.com/gorilla/mux":    {"httpapi"},
 		"C":                         {}, // cgo is off
 	}
 	check := func(t tree) (found []string) {
 		for _, f := range t.files {
-			user, _ := listed(path.Dir(f.path))
+			user := path.Dir(f.path)
 			for _, imported := range f.imports {
 				for library, allowed := range users {
 					used := imported == library || len(library) > 1 && strings.HasPrefix(imported, library)
-					if used && !slices.Contains(allowed, user) {
+					if used && !isIn(user, allowed...) {
 						found = append(found, fmt.Sprintf("%s: %s may be imported only by %q", f.path, imported, allowed))
 					}
 				}
@@ -411,7 +283,7 @@ func typedCallsRule() rule {
 	const exceptions = "cmd/fencekv/internal/cli/rawcalls.go"
 	check := func(t tree) (found []string) {
 		for _, f := range t.files {
-			if !strings.HasPrefix(f.path, "cmd/") || f.test() || f.path == exceptions {
+			if !isIn(path.Dir(f.path), "cmd/fencekv/internal") && path.Dir(f.path) != "cmd/fencekv" || f.test() || f.path == exceptions {
 				continue
 			}
 			ast.Inspect(f.syntax, func(n ast.Node) bool {
@@ -427,6 +299,6 @@ func typedCallsRule() rule {
 	return rule{
 		name: "typed calls", check: check,
 		bad:  map[string]string{"cmd/fencekv/internal/keys/a.go": source, "cmd/fencekv/a.go": `var op client.Call`},
-		good: map[string]string{exceptions: source, "cmd/fencekv/a_test.go": source, "internal/ops/survey/a.go": source},
+		good: map[string]string{exceptions: source, "cmd/fencekv/a_test.go": source, "cmd/fencekv/survey/a.go": source},
 	}
 }

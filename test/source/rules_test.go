@@ -17,7 +17,7 @@ type rule struct {
 
 func rules() []rule {
 	return []rule{
-		importsRule(), groupsRule(), commandImports(), handlerImports(), standardRule(), librariesRule(), raftRule(), pureRule(),
+		importsRule(), commandImports(), handlerImports(), standardRule(), librariesRule(), raftRule(), pureRule(),
 		commentsRule(), packageCommentRule(), moduleRule(), typedCallsRule(), adviceRule(),
 	}
 }
