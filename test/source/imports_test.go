@@ -198,12 +198,12 @@ func librariesRule() rule {
 	return rule{
 		name: "libraries", check: check,
 		bad: map[string]string{
-			"httpapi/a.go":      `import _ "github.com/hashicorp/raft"`,
-			"cmd/x/a.go":        `import _ "github.com/hashicorp/raft-wal"`,
-			"test/a_test.go":    `import _ "github.com/hashicorp/raft-boltdb/v2"`,
-			"client/a.go":       `import _ "github.com/gorilla/mux"`,
-			"httpapi/wire/a.go": `import _ "github.com/gorilla/mux"`,
-			"cluster/a.go":      `import "C"`,
+			"httpapi/a.go":   `import _ "github.com/hashicorp/raft"`,
+			"cmd/x/a.go":     `import _ "github.com/hashicorp/raft-wal"`,
+			"test/a_test.go": `import _ "github.com/hashicorp/raft-boltdb/v2"`,
+			"client/a.go":    `import _ "github.com/gorilla/mux"`,
+			"cluster/b.go":   `import _ "github.com/gorilla/mux"`,
+			"cluster/a.go":   `import "C"`,
 		},
 		good: map[string]string{
 			"cluster/a.go": `import _ "github.com/hashicorp/raft-boltdb/v2"`,
