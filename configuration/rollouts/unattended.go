@@ -19,8 +19,15 @@ const MaxRecordAge = 24 * time.Hour
 // MaxContinued limits the rollouts that the leader continues at once. The others wait, unless it must undo them.
 const MaxContinued = 16
 
-// besideOtherKeys is the only obstacle that leaves the leader something to do.
-const besideOtherKeys = "other keys under the prefix have been written since its change. The leader opens no further stage, but undoes the change if it fails"
+// Mandate is what the leader may do with a rollout. Each one includes those before it.
+type Mandate int
+
+// The mandates.
+const (
+	NoMandate   Mandate = iota
+	MayUndo             // if the change fails
+	MayContinue         // the rollout is an orphan
+)
 
 // NodeHolder holds the lock of a prefix while a node writes the record. For an undo, that is AbortHolder.
 const NodeHolder = "unattended rollout"
@@ -51,70 +58,63 @@ func (r *Live) Principal(now time.Time) fsm.Who {
 	return fsm.Who{Principal: r.Value.Author, Issued: r.Value.WallMs, At: now.UnixMilli()}
 }
 
-// IsOrphan reports whether the leader may continue the rollout now. r may be nil.
-func (r *Live) IsOrphan(s *fsm.State, prefix string, now time.Time) bool {
-	return r != nil && r.Phase == wire.PhaseStuck && r.Unattended != nil && r.findObstacle(s, prefix, now) == ""
-}
-
-// IsUndoable reports whether the leader may undo the rollout now. That holds for each orphan. r may be nil.
-func (r *Live) IsUndoable(s *fsm.State, prefix string, now time.Time) bool {
+// Mandate returns what the leader may do with the rollout now. r may be nil.
+func (r *Live) Mandate(s *fsm.State, prefix string, now time.Time) Mandate {
 	if r == nil || r.Phase != wire.PhaseStuck || r.Unattended == nil {
-		return false
+		return NoMandate
 	}
-	obstacle := r.findObstacle(s, prefix, now)
-	return obstacle == "" || obstacle == besideOtherKeys
+	mandate, _ := r.findObstacle(s, prefix, now)
+	return mandate
 }
 
-// Undoable yields the rollouts for which IsUndoable is true, by prefix.
-func Undoable(s *fsm.State, now time.Time) iter.Seq2[string, *Live] {
+// Entrusted yields the rollouts whose record has settings, by prefix.
+func Entrusted(s *fsm.State) iter.Seq2[string, *Live] {
 	return func(yield func(string, *Live) bool) {
 		for prefix := range recorded(s, "") {
-			if r := readStored(s, prefix); r == nil || r.Unattended == nil { // Read may walk over the tree
-				continue
-			}
-			if r := Read(s, prefix); r.IsUndoable(s, prefix, now) && !yield(prefix, r) {
+			r := readStored(s, prefix) // Read may walk over the tree
+			if r != nil && r.Unattended != nil && !yield(prefix, Read(s, prefix)) {
 				return
 			}
 		}
 	}
 }
 
-// findObstacle returns wire.Rollout.Obstacle for a record with settings.
-func (r *Live) findObstacle(s *fsm.State, prefix string, now time.Time) string {
+// findObstacle returns the mandate for a record with settings once it is stuck, and wire.Rollout.Obstacle.
+func (r *Live) findObstacle(s *fsm.State, prefix string, now time.Time) (Mandate, string) {
 	who := r.Principal(now)
 	switch {
 	case !r.IsSteerable(), r.isBroughtBack(s, prefix):
-		return "its record is not as apply has stored it"
+		return NoMandate, "its record is not as apply has stored it"
 	case r.Value.Person != "":
-		return "a person who has signed in has started it"
+		return NoMandate, "a person who has signed in has started it"
 	case now.Sub(time.UnixMilli(r.Value.WallMs)) >= MaxRecordAge:
-		return "its record is more than a day old"
+		return NoMandate, "its record is more than a day old"
 	case s.CheckAccess(who, r.needs(prefix)...) != "", s.CreatedAt(who.Principal) > r.Value.Revision:
-		return "the principal that has stored its record is disabled or revoked, or lacks a right"
+		return NoMandate, "the principal that has stored its record is disabled or revoked, or lacks a right"
 	}
 	unchanged := &fsm.Txn{Resource: prefix, Unchanged: unchangedSince(s, prefix, r.Revision)}
 	for refusal := range s.Refusals(fsm.Request{Author: who.Principal, Issued: who.Issued}, unchanged) {
 		if refusal.Limit == fsm.LimitUnchangedKeys {
-			return "the prefix has too many keys to rule out a later write"
+			return NoMandate, "the prefix has too many keys to rule out a later write"
 		}
 		if refusal.Code == fsm.RevisionMismatch {
 			return r.judgeLaterWrite(s, prefix)
 		}
 	}
-	return ""
+	return MayContinue, ""
 }
 
 // judgeLaterWrite is findObstacle for a tree that has changed since the rollout began. Whoever has written there may
 // not want the change to spread, but only a write of its own keys can have mended it.
-func (r *Live) judgeLaterWrite(s *fsm.State, prefix string) string {
+func (r *Live) judgeLaterWrite(s *fsm.State, prefix string) (Mandate, string) {
 	_, restore := s.Floor()
 	switch {
 	case restore != nil && restore.Revision > r.Revision, !r.IsIntact(s, prefix):
-		return "its keys have been written or restored since its change"
+		return NoMandate, "its keys have been written or restored since its change"
 	case r.holdsBack():
-		return besideOtherKeys
+		return MayUndo, "other keys under the prefix have been written since its change. The leader opens no further stage, but undoes the change if it fails"
 	}
-	return ""
+	return MayContinue, ""
 }
 
 // waitsForPlace reports whether the leader would continue a rollout, if it had fewer others. w may be nil.
@@ -158,7 +158,7 @@ func (r *Live) describeUnattended(w *wire.Rollout, s *fsm.State, now time.Time) 
 	case r.Unattended == nil:
 		w.Obstacle = whyLeft[r.Left]
 	default:
-		w.Obstacle = r.findObstacle(s, w.Prefix, now)
-		w.Unattended = w.Obstacle == ""
+		mandate, obstacle := r.findObstacle(s, w.Prefix, now)
+		w.Unattended, w.Obstacle = mandate == MayContinue, obstacle
 	}
 }

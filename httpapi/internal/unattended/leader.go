@@ -89,9 +89,9 @@ func (l *Leader) search(ctx context.Context) {
 		return
 	}
 	state, _ := l.Node.Stale()
-	for prefix, r := range rollouts.Undoable(state, l.Now()) {
-		id := rolloutID{prefix, r.Token}
-		if l.running[id] {
+	for prefix, r := range rollouts.Entrusted(state) {
+		id, mandate := rolloutID{prefix, r.Token}, r.Mandate(state, prefix, l.Now())
+		if mandate == rollouts.NoMandate || l.running[id] {
 			continue
 		}
 		o := known[id]
@@ -100,7 +100,7 @@ func (l *Leader) search(ctx context.Context) {
 		}
 		o.turn.observe(state)
 		run := newRun(l, o, state, r)
-		work := run.choose(ctx, len(l.running) < rollouts.MaxContinued)
+		work := run.choose(ctx, mandate == rollouts.MayContinue && len(l.running) < rollouts.MaxContinued)
 		if work == nil {
 			l.waiting[id] = o
 			continue

@@ -49,12 +49,12 @@ func newRun(l *Leader, o *orphan, state *fsm.State, r *rollouts.Live) *run {
 }
 
 // choose returns what the run has to do now, or nil.
-func (r *run) choose(ctx context.Context, hasPlace bool) func(context.Context) error {
+func (r *run) choose(ctx context.Context, maySteer bool) func(context.Context) error {
 	defer r.survivePanic()
 	if !r.turn.hasCome() || r.refused == r.recorded {
 		return nil
 	}
-	if hasPlace && r.live.IsOrphan(r.state, r.prefix, r.leader.Now()) {
+	if maySteer {
 		return r.steer
 	}
 	if _, undoes := steering.WouldUndo(r.leader.Name, r.live.Record, r.status(ctx), time.Now()); undoes {
@@ -108,7 +108,7 @@ func (r *run) steer(ctx context.Context) error {
 		if err := r.renewLease(ctx); err != nil {
 			return err
 		}
-		if err := r.read(ctx, (*rollouts.Live).IsOrphan); err != nil {
+		if err := r.read(ctx, rollouts.MayContinue); err != nil {
 			return err
 		}
 		facts.Status, facts.Now = r.status(ctx), time.Now()
@@ -121,7 +121,7 @@ func (r *run) steer(ctx context.Context) error {
 
 // undoOnly is for a rollout that the leader can't continue now.
 func (r *run) undoOnly(ctx context.Context) error {
-	if err := r.read(ctx, (*rollouts.Live).IsUndoable); err != nil {
+	if err := r.read(ctx, rollouts.MayUndo); err != nil {
 		return err
 	}
 	status := r.status(ctx)
@@ -146,7 +146,7 @@ func (r *run) status(ctx context.Context) *wire.RolloutStatus {
 // claim writes the record unchanged. That stops an earlier leader, and makes the token of a paused pipeline stale.
 // The lease comes second, or a node that can't write would keep the alert from firing.
 func (r *run) claim(ctx context.Context) error {
-	if err := r.read(ctx, (*rollouts.Live).IsOrphan); err != nil {
+	if err := r.read(ctx, rollouts.MayContinue); err != nil {
 		return err
 	}
 	if err := r.store(ctx, &r.live.Record); err != nil {
@@ -160,7 +160,7 @@ func (r *run) claim(ctx context.Context) error {
 }
 
 // read returns an error unless the rollout is still this run's, and the leader may act on it.
-func (r *run) read(ctx context.Context, mayAct func(*rollouts.Live, *fsm.State, string, time.Time) bool) error {
+func (r *run) read(ctx context.Context, needed rollouts.Mandate) error {
 	ctx, cancel := context.WithTimeout(ctx, call.ReadTimeout)
 	defer cancel()
 	state, err := r.leader.Node.Read(ctx)
@@ -168,7 +168,7 @@ func (r *run) read(ctx context.Context, mayAct func(*rollouts.Live, *fsm.State, 
 		return err
 	}
 	live := rollouts.Read(state, r.prefix)
-	if !r.leader.Node.IsLeader() || !mayAct(live, state, r.prefix, r.leader.Now()) || live.Value.Revision != r.recorded {
+	if !r.leader.Node.IsLeader() || live.Mandate(state, r.prefix, r.leader.Now()) < needed || live.Value.Revision != r.recorded {
 		return errDisplaced
 	}
 	r.state, r.live = state, live
@@ -200,7 +200,7 @@ func (r *run) end(ctx context.Context, record records.Record, step steering.Step
 
 // leave keeps all leaders from continuing the rollout.
 func (r *run) leave(ctx context.Context, why string) error {
-	if err := r.read(ctx, (*rollouts.Live).IsUndoable); err != nil {
+	if err := r.read(ctx, rollouts.MayUndo); err != nil {
 		return err
 	}
 	stored := r.live.Record
