@@ -117,9 +117,15 @@ func (r *Live) judgeLaterWrite(s *fsm.State, prefix string) (Mandate, string) {
 	return MayContinue, ""
 }
 
+// IsOrphan reports whether there is a stuck rollout that the leader should continue, or does.
+func IsOrphan(w *wire.Rollout) bool { return w != nil && w.Phase == wire.PhaseStuck && w.Unattended }
+
+// AwaitsNode reports whether there is an orphan that the leader doesn't continue yet.
+func AwaitsNode(w *wire.Rollout) bool { return IsOrphan(w) && w.ContinuedBy == "" }
+
 // waitsForPlace reports whether the leader would continue a rollout, if it had fewer others. w may be nil.
 func waitsForPlace(s *fsm.State, w *wire.Rollout) bool {
-	if w == nil || w.Phase != wire.PhaseStuck || !w.Unattended || w.ContinuedBy != "" {
+	if !AwaitsNode(w) {
 		return false
 	}
 	_, continued := CountStuck(s)

@@ -10,6 +10,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -29,7 +30,7 @@ func watchStatus(ctx context.Context, a *cli.App, c *cli.Caller, prefix string) 
 		if err != nil && (last == "" || ctx.Err() != nil || isLasting(err)) {
 			return err
 		}
-		if !trees.AwaitsNode(s.Rollout) {
+		if !rollouts.AwaitsNode(s.Rollout) {
 			orphaned = time.Time{}
 		} else if orphaned.IsZero() {
 			orphaned = time.Now()
@@ -39,7 +40,7 @@ func watchStatus(ctx context.Context, a *cli.App, c *cli.Caller, prefix string) 
 		case trees.IsContinued(s.Rollout):
 			followed = s.Rollout.Token
 			line = "node " + term.Printable(s.Rollout.ContinuedBy) + " continues: " + describeConsumers(&s)
-		case trees.AwaitsNode(s.Rollout) && time.Since(orphaned) < nodeWait:
+		case rollouts.AwaitsNode(s.Rollout) && time.Since(orphaned) < nodeWait:
 			followed, line = s.Rollout.Token, "the pipeline is gone, waiting for the leader to continue the rollout"
 		case trees.IsUnderWay(s.Rollout):
 			followed, line = s.Rollout.Token, s.Rollout.Phase+": "+describeConsumers(&s)

@@ -18,17 +18,13 @@ const UnattendedFlag = "unattended"
 // inheritsRollout reports whether the run resumes a rollout that the leader would continue. It takes the leader's
 // place, so it must also take over the duty to undo.
 func (s *setup) inheritsRollout(now *wire.RolloutStatus) bool {
-	return len(s.changes) == 0 && isOrphan(now)
+	return len(s.changes) == 0 && rollouts.IsOrphan(now.Rollout)
 }
 
 // displacesUndo reports whether the run's change would keep the leader from undoing a blamed one, even if that holds
 // nobody back.
 func (s *setup) displacesUndo(now *wire.RolloutStatus) bool {
-	return s.unattended && s.takesOver && len(s.changes) > 0 && isOrphan(now) && trees.CountBlamed(now.Counts) > 0
-}
-
-func isOrphan(s *wire.RolloutStatus) bool {
-	return s.State == wire.RolloutStuck && s.Rollout.Unattended
+	return s.unattended && s.takesOver && len(s.changes) > 0 && rollouts.IsOrphan(now.Rollout) && trees.CountBlamed(now.Counts) > 0
 }
 
 // entrusts reports whether the record gets the settings with which the leader continues the run.

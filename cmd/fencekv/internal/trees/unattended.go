@@ -11,11 +11,6 @@ func IsContinued(r *wire.Rollout) bool {
 	return r != nil && r.Phase == wire.PhaseStuck && r.ContinuedBy != ""
 }
 
-// AwaitsNode reports whether there is a stuck rollout that the leader should continue, but doesn't yet.
-func AwaitsNode(r *wire.Rollout) bool {
-	return r != nil && r.Phase == wire.PhaseStuck && r.Unattended && r.ContinuedBy == ""
-}
-
 // Continuing is shown in place of stuck while a node continues the rollout, because nobody has to act.
 const Continuing = "continuing"
 
