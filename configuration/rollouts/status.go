@@ -157,6 +157,9 @@ func (sc *scope) summarize(all []judged, rows []*row) *wire.RolloutStatus {
 	return status
 }
 
+// CountBlamed returns how many consumers fail for a reason that may be the unfinished rollout.
+func CountBlamed(n wire.ConsumerCounts) int { return int(n.Refused + n.Lost - n.Unrelated) }
+
 func count(rows []*row) (c wire.ConsumerCounts) {
 	byState := map[string]*int64{
 		wire.ConsumerHealthy: &c.Healthy, wire.ConsumerTrying: &c.Trying, wire.ConsumerWaiting: &c.Waiting,

@@ -36,7 +36,7 @@ func (sc *scope) addUntested(status *wire.RolloutStatus, all []judged) {
 	}
 	isStuck := r.Phase == wire.PhaseStuck
 	status.Cures = isStuck && sc.hasCure(all)
-	if c := status.Counts; c.Refused+c.Lost > c.Unrelated { // the rollout is to blame
+	if CountBlamed(status.Counts) > 0 {
 		return
 	}
 	now := sc.findUntested(status, all)

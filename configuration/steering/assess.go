@@ -103,7 +103,7 @@ func (d *decision) noteRepeat() {
 // findFailure returns why the rollout can't continue.
 func (d *decision) findFailure() Failure {
 	s, r := d.Status, d.Status.Rollout
-	isBlamed := s.Counts.Refused+s.Counts.Lost > s.Counts.Unrelated
+	isBlamed := rollouts.CountBlamed(s.Counts) > 0
 	switch {
 	case r == nil || r.Token != d.Record.Token:
 		return LockLost

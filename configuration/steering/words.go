@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -14,7 +15,7 @@ const MaxFailure = 1000
 // DescribeRefusals says which consumers don't work with the keys, and why, one on each line.
 func DescribeRefusals(s *wire.RolloutStatus) string {
 	var lines []string
-	blamed := int(s.Counts.Refused + s.Counts.Lost - s.Counts.Unrelated)
+	blamed := rollouts.CountBlamed(s.Counts)
 	for _, c := range s.Consumers {
 		var why string
 		if c.Reason != "" {

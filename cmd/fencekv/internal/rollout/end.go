@@ -201,7 +201,7 @@ func showAccepted(a *cli.App, s *wire.RolloutStatus) error {
 }
 
 func countFailed(s *wire.RolloutStatus) string {
-	return term.CountOf(trees.CountBlamed(s.Counts), "consumer")
+	return term.CountOf(rollouts.CountBlamed(s.Counts), "consumer")
 }
 
 func rolloutToAccept(ctx context.Context, c *cli.Caller, prefix string, revision uint64) (wire.RolloutStatus, error) {

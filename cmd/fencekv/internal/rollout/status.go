@@ -108,7 +108,7 @@ func printStatus(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.Rollout
 	case s.State == wire.RolloutStuck:
 		err = fmt.Errorf("the rollout is stuck: %s\n%s%s%s",
 			explainStuck(s), explainNode(s.Rollout), trees.AdviseStuckStatus(ctx, c, s), adviseContinuing(s))
-	case state == wire.RolloutRefused && trees.IsUnderWay(s.Rollout) && trees.CountBlamed(s.Counts) > 0:
+	case state == wire.RolloutRefused && trees.IsUnderWay(s.Rollout) && rollouts.CountBlamed(s.Counts) > 0:
 		err = errors.New("not all consumers work with the current keys\nThe pipeline is about to undo its change")
 	case state == wire.RolloutRefused:
 		err = fmt.Errorf("not all consumers work with the current keys\n%s", trees.AdviseRefusal(ctx, c, s))

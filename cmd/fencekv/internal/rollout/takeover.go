@@ -104,7 +104,7 @@ func (s *setup) hasFailedForGood(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if trees.CountBlamed(now.Counts) > 0 { // a refusal comes first in the list. It is no matter of the past
+	if rollouts.CountBlamed(now.Counts) > 0 { // a refusal comes first in the list. It is no matter of the past
 		return now.Consumers[0].State == wire.ConsumerLost, nil
 	}
 	return now.Stages.Failure != "", nil

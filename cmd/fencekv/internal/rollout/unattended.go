@@ -24,7 +24,7 @@ func (s *setup) inheritsRollout(now *wire.RolloutStatus) bool {
 // displacesUndo reports whether the run's change would keep the leader from undoing a blamed one, even if that holds
 // nobody back.
 func (s *setup) displacesUndo(now *wire.RolloutStatus) bool {
-	return s.unattended && s.takesOver && len(s.changes) > 0 && rollouts.IsOrphan(now.Rollout) && trees.CountBlamed(now.Counts) > 0
+	return s.unattended && s.takesOver && len(s.changes) > 0 && rollouts.IsOrphan(now.Rollout) && rollouts.CountBlamed(now.Counts) > 0
 }
 
 // entrusts reports whether the record gets the settings with which the leader continues the run.

@@ -156,7 +156,7 @@ func AdviseStuck(caller *cli.Caller, prefix string, revision uint64) string {
 // HasFailedInStages reports whether a rollout in stages is unfinished, and a consumer has refused or died.
 func HasFailedInStages(s *wire.RolloutStatus) bool {
 	r := s.Rollout
-	return r != nil && r.Stage != nil && rollouts.IsUnfinished(r.Phase) && CountBlamed(s.Counts) > 0
+	return r != nil && r.Stage != nil && rollouts.IsUnfinished(r.Phase) && rollouts.CountBlamed(s.Counts) > 0
 }
 
 // AdviseFailedStages replaces AdviseStuck if a stage has failed. An accept would spread the failure.

@@ -33,9 +33,6 @@ func CountConsumers(n wire.ConsumerCounts) int {
 	return int(n.Healthy + n.Trying + n.Waiting + n.Refused)
 }
 
-// CountBlamed returns how many consumers fail for a reason that may be the unfinished rollout.
-func CountBlamed(n wire.ConsumerCounts) int { return int(n.Refused + n.Lost - n.Unrelated) }
-
 // DescribeCounts returns a text such as "1 of 3 consumers healthy, 1 trying, 1 waiting".
 func DescribeCounts(n wire.ConsumerCounts) string { return DescribeConsumers(n, nil) }
 

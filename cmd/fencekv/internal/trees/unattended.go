@@ -3,6 +3,7 @@ package trees
 import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -35,7 +36,7 @@ func DescribeNodeEnd(r *wire.Rollout) string {
 // because scripts run those.
 func AdviseContinued(caller *cli.Caller, s *wire.RolloutStatus) string {
 	plan := "continues the rollout, and will finish or undo it"
-	if CountBlamed(s.Counts) > 0 {
+	if rollouts.CountBlamed(s.Counts) > 0 {
 		plan = "continues the rollout, and is about to undo its change"
 	}
 	return "The pipeline is gone. Node " + term.Printable(s.Rollout.ContinuedBy) + " " + plan +
