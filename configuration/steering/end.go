@@ -34,12 +34,10 @@ func (d *decision) chooseEnd(failure Failure) Action {
 	return Undo
 }
 
-func (s *State) mayAbort() bool { return s.Resumes && s.TakesOver }
-
 // noteExposed is called before consumers are admitted. It notes the services in which one that is held back works.
 // Those are known to work with the old values, so an abort can't take a cure away from them.
 func (d *decision) noteExposed() {
-	if !d.mayAbort() {
+	if !d.Resumes {
 		return
 	}
 	if d.exposed == nil {
@@ -60,7 +58,7 @@ func (d *decision) worksWithoutChange(c wire.Consumer) bool {
 // hasBrokenService reports whether the change is to blame for a failure in a service that is known to work without it.
 func (d *decision) hasBrokenService(failure Failure) bool {
 	if failure == Flapped { // only a consumer that passes without the change can show that
-		return d.mayAbort()
+		return d.Resumes
 	}
 	if failure != Refused && failure != Died {
 		return false

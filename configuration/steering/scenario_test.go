@@ -116,10 +116,8 @@ func (r *run) start(words []string) {
 			settings.HasCheck = true
 		case "resumes":
 			settings.Resumes = true
-		case "take-over":
-			settings.TakesOver = true
 		case "unattended":
-			settings.Unattended, settings.TakesOver = true, true
+			settings.Unattended = true
 		case "inherits":
 			settings.Resumes, settings.InheritsUndo = true, true
 		case "node":

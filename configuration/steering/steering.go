@@ -26,8 +26,7 @@ type Settings struct {
 	HasCheck     bool // there is a command for the action Check
 
 	SkipsIdleBakes bool // a later stage that adds no consumer needs no bake
-	Resumes        bool // the run has written no keys, so it has nothing to write back
-	TakesOver      bool // if it resumes, it may abort the rollout
+	Resumes        bool // the run has written no keys, so it has nothing to write back, but may abort
 
 	Unattended   bool   // nobody watches the run, so it does what on-call would
 	InheritsUndo bool   // it resumes in place of the leader, so it aborts where the first run would have undone
@@ -106,9 +105,9 @@ func (s *State) NeedsAllConsumers() bool {
 	}
 	switch s.Activity {
 	case Filling:
-		return s.mayAbort() && s.HoldsBack()
+		return s.Resumes && s.HoldsBack()
 	case Opening:
-		return s.mayAbort()
+		return s.Resumes
 	}
 	return s.isRevert
 }

@@ -99,7 +99,7 @@ func (s *setup) settings() steering.Settings {
 	resumes := len(s.changes) == 0
 	return steering.Settings{
 		Bake: s.bake, Timeout: s.timeout, MinConsumers: int64(s.consumers), HasCheck: s.check != "",
-		SkipsIdleBakes: true, Resumes: resumes, TakesOver: true,
+		SkipsIdleBakes: true, Resumes: resumes,
 		Unattended: s.unattended || resumes, InheritsUndo: s.inherits, // resuming has one rule, whoever watches the run
 	}
 }
