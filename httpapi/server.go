@@ -98,7 +98,7 @@ func New(cfg Config) (*Handler, error) {
 	h.orderTreeWrites()
 	h.rollouts = &unattended.Leader{
 		Node: node, Name: h.name, Now: h.access.Clock.Now, Submitter: h.submitter, Log: cfg.Logger.Named("rollouts"),
-		Status: groups.keys.RolloutStatus, PlanAbort: keys.PlanAbort,
+		CompleteQuery: groups.keys.CompleteQuery, PlanAbort: keys.PlanAbort,
 	}
 	return h, nil
 }

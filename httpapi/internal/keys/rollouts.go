@@ -31,9 +31,9 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 	if err != nil {
 		return err
 	}
-	status := h.RolloutStatus(c.Context(), state, c.Who, rollouts.Query{Prefix: prefix, Limit: limit, Stages: stages})
-	homes := rollouts.Query{Prefix: prefix, Index: &h.reports, Written: writtenReports(c.Context(), h.Watches.Node)}.Homes
-	canaries.AddToStatus(state, status, homes, h.Access.Clock.Now(), func(key string) bool { return state.Allows(c.Who, fsm.RightRead, key) })
+	q := h.CompleteQuery(c.Context(), state, c.Who, rollouts.Query{Prefix: prefix, Limit: limit, Stages: stages})
+	status := q.Status(state)
+	canaries.AddToStatus(state, status, q.Homes, q.Now, q.MayRead)
 	list := call.JsonList{Call: c}
 	for _, consumer := range status.Consumers {
 		if err := list.Add(consumer); err != nil {
@@ -51,12 +51,12 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 	return nil
 }
 
-// RolloutStatus answers a query for a principal. It adds the rights, the time and the node's index to the query.
-func (h *Handlers) RolloutStatus(ctx context.Context, state *fsm.State, who fsm.Who, q rollouts.Query) *wire.RolloutStatus {
+// CompleteQuery adds the rights of a principal, the time and the node's index to a query.
+func (h *Handlers) CompleteQuery(ctx context.Context, state *fsm.State, who fsm.Who, q rollouts.Query) rollouts.Query {
 	limit := q.MayRead
 	q.MayRead = func(key string) bool { return (limit == nil || limit(key)) && state.Allows(who, fsm.RightRead, key) }
 	q.Now, q.Index, q.Written = h.Access.Clock.Now(), &h.reports, writtenReports(ctx, h.Watches.Node)
-	return q.Status(state)
+	return q
 }
 
 // maxIndexedRevisions is how many events a node keeps. To find older ones costs more than a walk over the reports.
@@ -65,6 +65,9 @@ const maxIndexedRevisions = 16_384
 // writtenReports finds the new reports in the recent changes of a node.
 func writtenReports(ctx context.Context, changes changeSource) rollouts.Written {
 	return func(after, upTo uint64) (keys []string, known bool) {
+		if upTo == after {
+			return nil, true
+		}
 		if upTo-after > maxIndexedRevisions {
 			return nil, false
 		}

@@ -19,7 +19,6 @@ import (
 	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/store"
-	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 const searchInterval = 2 * time.Second
@@ -37,8 +36,8 @@ type Leader struct {
 	Log       hclog.Logger
 
 	// These two do what the routes of rollouts do.
-	Status    func(ctx context.Context, state *fsm.State, who fsm.Who, q rollouts.Query) *wire.RolloutStatus
-	PlanAbort func(state *fsm.State, prefix string, r *rollouts.Live) ([]history.KeyChange, error)
+	CompleteQuery func(ctx context.Context, state *fsm.State, who fsm.Who, q rollouts.Query) rollouts.Query
+	PlanAbort     func(state *fsm.State, prefix string, r *rollouts.Live) ([]history.KeyChange, error)
 
 	// The other fields are owned by the goroutine of Run.
 	waiting map[rolloutID]*orphan

@@ -138,7 +138,8 @@ func (r *run) status(ctx context.Context) *wire.RolloutStatus {
 		below, isReport := strings.CutPrefix(key, wire.RolloutPrefix)
 		return !isReport || strings.HasPrefix(below, r.prefix)
 	}
-	s := r.leader.Status(ctx, r.state, r.principal(), rollouts.Query{Prefix: r.prefix, Limit: listedConsumers, Stages: true, MayRead: mayQuote})
+	q := r.leader.CompleteQuery(ctx, r.state, r.principal(), rollouts.Query{Prefix: r.prefix, Limit: listedConsumers, Stages: true, MayRead: mayQuote})
+	s := q.Status(r.state)
 	s.StoreRevision = r.state.Revision()
 	return s
 }
