@@ -49,8 +49,13 @@ func (f *WriteFlags) Define(cmd *cobra.Command) {
 	flags.Uint64Var(&f.sequence, "sequence", 0, "`number` of this write among the writes with its token, starting with 1")
 	flags.Uint64Var(&f.ifRevision, "if-revision", 0, "write only if the key is at this `revision`")
 	flags.BoolVar(&f.noLock, "no-lock", false, "fail if the key is fenced, instead of taking its lock for the write")
-	flags.DurationVar(&f.Wait, "wait", 2*time.Second, "how long to wait for the lock, if the command needs to take one")
+	DefineWait(cmd, &f.Wait)
 	cmd.MarkFlagsMutuallyExclusive("no-lock", "wait")
+}
+
+// DefineWait defines --wait for a command that may take a lock for its write.
+func DefineWait(cmd *cobra.Command, wait *time.Duration) {
+	cmd.Flags().DurationVar(wait, "wait", 2*time.Second, "how long to wait for the lock, if the command needs to take one")
 }
 
 // Options checks the flags, and returns them as options of a write with a token. 0 means none.

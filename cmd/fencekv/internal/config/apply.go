@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -70,7 +69,8 @@ excluded keys, and docs/develop/lock.md for --run.`,
 	f.Run.Define(cmd)
 	cmd.Flags().BoolVar(&f.Dry, "dry-run", false, "only show what would change, and whether the store would accept it")
 	cmd.Flags().StringVar(&f.Reason, "reason", "", "`text` kept in the history")
-	cmd.Flags().DurationVar(&f.Wait, "wait", 2*time.Second, "how long to wait for the lock; an unattended rollout waits 20s")
+	cli.DefineWait(cmd, &f.Wait)
+	cmd.Flag("wait").Usage = "how long to wait for the lock; an unattended rollout waits 20s"
 	cli.DefineNoLock(cmd)
 	groupApplyFlags(cmd)
 	return cmd

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -49,7 +48,7 @@ change keys together, or to delete those that are not in the file, use apply.`,
 	f.DefineFull(cmd)
 	cmd.Flags().BoolVar(&f.Dry, "dry-run", false, "only show what would change")
 	cmd.Flags().StringVar(&f.Reason, "reason", "", "`text` kept in the history")
-	cmd.Flags().DurationVar(&f.Wait, "wait", 2*time.Second, "how long to wait for the lock, if the command needs to take one")
+	cli.DefineWait(cmd, &f.Wait)
 	return cmd
 }
 

@@ -33,7 +33,7 @@ type publishFlags struct {
 func (f *publishFlags) define(cmd *cobra.Command, locks bool) {
 	cmd.Flags().StringVar(&f.bucket, "bucket", "", "`URL` of the object store, file:///DIR or one for "+bucketHelper+"; or "+envBucket)
 	if locks {
-		cmd.Flags().DurationVar(&f.wait, "wait", 2*time.Second, "how long to wait for the lock, if the command needs to take one")
+		cli.DefineWait(cmd, &f.wait)
 	}
 }
 
