@@ -175,8 +175,9 @@ func (s *Configs) viewOf(c *call.Call, state *fsm.State, q *configQuery) (*confi
 		}
 	}
 	v.failure = cmp.Or(v.failure, v.size.checkLimits(wire.Facts{}, "The keys of all layers count"))
-	v.held = sortedSet(v.held)
-	v.watched = sortedSet(v.watched)
+	slices.Sort(v.held)
+	slices.Sort(v.watched)
+	v.held, v.watched = slices.Compact(v.held), slices.Compact(v.watched)
 	v.contents = sha256.Sum256(contents)
 	tag := sha256.Sum256(fmt.Append(contents, stored, v.held, v.canary, v.failure == nil))
 	v.tag = binary.BigEndian.Uint64(tag[:])%wire.MaxNumber + 1
@@ -245,9 +246,4 @@ func emptyLayer(prefix string, layer layerSummary) *problem.Problem {
 		Code: wire.CodeKeyNotFound, Facts: wire.Facts{Resource: prefix},
 		Detail: fmt.Sprintf("the layer %q has no configuration. %s", prefix, advice),
 	}
-}
-
-func sortedSet[T cmp.Ordered](items []T) []T {
-	slices.Sort(items)
-	return slices.Compact(items)
 }
