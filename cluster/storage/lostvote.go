@@ -79,7 +79,7 @@ func (v *lostVote) update() {
 
 func (v *lostVote) write() {
 	var pairs map[string][]byte
-	if !v.own.segmentLost.Load() {
+	if len(v.own.verdict.Load().lost) == 0 {
 		pairs = v.stable.copyPairs()
 	}
 	content, _ := json.Marshal(pairs) // strings and bytes can't fail

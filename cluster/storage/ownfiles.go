@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -27,10 +28,7 @@ type ownFiles struct {
 	snapshots *sealedSnapshots // set before the first check, like lostVote
 	lostVote  *lostVote
 
-	overwritten atomic.Pointer[error] // for good, because the directory is somebody's copy
-	incomplete  atomic.Bool           // see Stores.NeedsSnapshot
-	unreadable  atomic.Bool           // see Stores.HasLostEntries
-	segmentLost atomic.Bool           // as of the last check
+	verdict atomic.Pointer[filesVerdict] // of the last check; never nil
 
 	mu       sync.Mutex           // never held during a call of the disk
 	segments map[string]*heldFile // by path; guarded by mu
@@ -38,6 +36,16 @@ type ownFiles struct {
 	checking       sync.Mutex   // held during check
 	newestSnapshot snapshotFile // that was written, or that a check has seen; guarded by checking
 }
+
+// filesVerdict is what one check has found. It doesn't change once it is published.
+type filesVerdict struct {
+	overwritten error       // stays for good, because the directory is somebody's copy
+	lost        []*heldFile // segments that the next start would miss
+	emptied     []*heldFile // segments that can't be read any more
+	incomplete  bool        // see Stores.NeedsSnapshot
+}
+
+func (v *filesVerdict) hasLostEntries() bool { return v.overwritten != nil || len(v.emptied) > 0 }
 
 // heldFile is an open file that should be at its path.
 type heldFile struct {
@@ -51,7 +59,6 @@ type heldFile struct {
 	synced  atomic.Pointer[fileMark] // nil while the file has no entry
 	checked *fileMark                // synced, as of the last check; guarded by ownFiles.checking
 	lost    atomic.Bool              // set by each check that finds it lost, see walTailWriter
-	emptied atomic.Bool              // as of the last check
 }
 
 // openFile is the part of an os.File that the checks need.
@@ -76,6 +83,7 @@ func holdFile(path string, file openFile) *heldFile {
 // openOwnFiles begins to watch a directory. The caller holds the lock of the stable store.
 func openOwnFiles(cfg Config) (*ownFiles, error) {
 	o := &ownFiles{segments: make(map[string]*heldFile)}
+	o.verdict.Store(new(filesVerdict))
 	for _, path := range []string{cfg.raftPath("stable.db"), cfg.raftPath("wal")} {
 		file, err := os.Open(path)
 		if err != nil {
@@ -133,8 +141,12 @@ func (o *ownFiles) checkDir() error {
 	if o == nil {
 		return nil
 	}
-	if lost := o.overwritten.Load(); lost != nil {
-		return *lost
+	return o.checkDirWith(o.verdict.Load())
+}
+
+func (o *ownFiles) checkDirWith(v *filesVerdict) error {
+	if v.overwritten != nil {
+		return v.overwritten
 	}
 	for _, anchor := range o.anchors {
 		if err := anchor.checkPlace(); err != nil {
@@ -151,73 +163,60 @@ func (o *ownFiles) check() error {
 	}
 	o.checking.Lock()
 	defer o.checking.Unlock()
-	lostFile := o.checkSegments()
-	o.segmentLost.Store(lostFile != nil)
-	o.lostVote.update()
+	segments := o.heldSegments()
+	v, lostFile := o.checkSegments(segments)
 	if lostFile == nil {
 		lostFile = o.checkSnapshot()
 	}
-	lostDir := o.checkDir()
-	o.incomplete.Store(lostFile != nil && lostDir == nil)
-	if lostDir != nil {
-		return lostDir
+	lostDir := o.checkDirWith(v)
+	v.incomplete = lostFile != nil && lostDir == nil
+
+	// The verdict comes first, because the writer of a lost segment and lostVote both act on it.
+	o.verdict.Store(v)
+	for _, segment := range segments {
+		segment.lost.Store(slices.Contains(v.lost, segment))
 	}
-	return lostFile
+	o.lostVote.update()
+	return cmp.Or(lostDir, lostFile)
 }
 
-func (o *ownFiles) checkSegments() (lost error) {
-	var first string // so that the error is the same each time
-	unreadable := false
-	for _, segment := range o.heldSegments() {
-		var err error
-		content := segment.content()
-		segment.emptied.Store(content == contentEmptied)
-		switch content {
-		case contentIntact:
-			err = segment.checkPlace()
-		case contentEmptied:
-			err, unreadable = fmt.Errorf("%s was emptied", segment.path), true
-		case contentOverwritten:
-			err, unreadable = fmt.Errorf("%s was overwritten", segment.path), true
-			o.overwritten.CompareAndSwap(nil, &err)
+// checkSegments begins a verdict. The error is about the first lost segment by name, so it is the same each time.
+func (o *ownFiles) checkSegments(segments []*heldFile) (v *filesVerdict, first error) {
+	v = &filesVerdict{overwritten: o.verdict.Load().overwritten}
+	slices.SortFunc(segments, func(a, b *heldFile) int { return cmp.Compare(a.path, b.path) })
+	for _, segment := range segments {
+		err := segment.check()
+		if errors.Is(err, errEmptied) {
+			v.emptied = append(v.emptied, segment)
 		}
-		err = o.unlessDropped(segment, err)
-		segment.lost.Store(err != nil)
-		if err == nil {
+		if err == nil || o.segment(segment.path) != segment { // the log itself may have deleted it meanwhile
 			continue
 		}
-		if lost == nil || segment.path < first {
-			lost, first = err, segment.path
+		first, v.lost = cmp.Or(first, err), append(v.lost, segment)
+		if errors.Is(err, errOverwritten) {
+			v.overwritten = cmp.Or(v.overwritten, err)
 		}
 	}
-	o.unreadable.Store(unreadable || o.overwritten.Load() != nil)
-	return lost
+	return v, first
 }
 
-// unlessDropped returns err, unless the log itself has deleted the segment meanwhile.
-func (o *ownFiles) unlessDropped(segment *heldFile, err error) error {
-	if o.segment(segment.path) != segment {
-		return nil
-	}
-	return err
-}
-
-func (o *ownFiles) hasLostEntries() bool { return o != nil && o.unreadable.Load() }
+func (o *ownFiles) hasLostEntries() bool { return o != nil && o.verdict.Load().hasLostEntries() }
 
 // hasLostEntry is hasLostEntries for one entry. In somebody's copy, no segment can be trusted.
 func (o *ownFiles) hasLostEntry(index uint64) bool {
 	if !o.hasLostEntries() {
 		return false
 	}
+	v := o.verdict.Load()
 	var base uint64 // of the segment that has the entry
 	emptied := false
 	for _, segment := range o.heldSegments() {
 		prefix, _, _ := strings.Cut(filepath.Base(segment.path), "-")
 		if first, _ := strconv.ParseUint(prefix, 10, 64); base <= first && first <= index {
-			base, emptied = first, segment.emptied.Load()
+			base, emptied = first, slices.Contains(v.emptied, segment)
 		}
 	}
-	return emptied || o.overwritten.Load() != nil
+	return emptied || v.overwritten != nil
 }
 
 // noteSnapshot must be called after each new snapshot, because the log behind it may go before the next check.
@@ -247,7 +246,19 @@ func (o *ownFiles) checkSnapshot() error {
 	return checkSnapshotFiles(o.newestSnapshot.dir) // a failing disk may list a directory as empty
 }
 
-var errReplaced = errors.New("was replaced")
+var (
+	errReplaced    = errors.New("was replaced")
+	errEmptied     = errors.New("was emptied")     // as by truncate. Later writes leave zeros at the beginning
+	errOverwritten = errors.New("was overwritten") // by a copy that has kept the inode, as cp does
+)
+
+// check returns an error if the next start would not find the entries of a segment.
+func (h *heldFile) check() error {
+	if err := h.checkContent(); err != nil {
+		return fmt.Errorf("%s %w", h.path, err)
+	}
+	return h.checkPlace()
+}
 
 // checkPlace asks for both inodes each time, because some file systems renumber them.
 func (h *heldFile) checkPlace() error {
@@ -267,30 +278,21 @@ func (h *heldFile) checkPlace() error {
 	return nil
 }
 
-// segmentContent says what has become of the entries in a segment.
-type segmentContent int
-
-const (
-	contentIntact      segmentContent = iota
-	contentEmptied                    // as by truncate. Later writes leave zeros at the beginning
-	contentOverwritten                // by a copy that has kept the inode, as cp does
-)
-
-// content looks for the marks. The node may have written to a copy already, so the mark of the previous check counts too.
-func (h *heldFile) content() segmentContent {
+// checkContent looks for the marks. The node may have written to a copy already, so the mark of the previous check counts too.
+func (h *heldFile) checkContent() error {
 	newest := h.synced.Load()
 	switch {
 	case newest == nil:
-		return contentIntact
+		return nil
 	case h.isEmptied():
-		return contentEmptied
+		return errEmptied
 	case !h.lacks(h.checked) && !h.lacks(newest):
 		h.checked = newest
-		return contentIntact
+		return nil
 	case h.isEmptied(): // since the first look
-		return contentEmptied
+		return errEmptied
 	}
-	return contentOverwritten
+	return errOverwritten
 }
 
 func (h *heldFile) isEmptied() bool {

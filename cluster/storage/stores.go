@@ -137,7 +137,7 @@ func (s *Stores) CheckFiles() error { return s.own.check() }
 func (s *Stores) HasLostDirectory() bool { return s.own.checkDir() != nil }
 
 // NeedsSnapshot reports whether the last CheckFiles has only missed files that a new snapshot would make unnecessary.
-func (s *Stores) NeedsSnapshot() bool { return s.own != nil && s.own.incomplete.Load() }
+func (s *Stores) NeedsSnapshot() bool { return s.own != nil && s.own.verdict.Load().incomplete }
 
 // HasLostEntries reports whether the last CheckFiles has found a file of the log emptied or overwritten. Entries
 // between the first and the last may then be unreadable, which is no fault.
