@@ -30,10 +30,11 @@ func (s *sealedSnapshots) paceSink(sink raft.SnapshotSink, dir string) (raft.Sna
 // Write implements io.Writer.
 func (s pacedSink) Write(b []byte) (int, error) { return s.paced.Write(b) }
 
-// Close implements io.Closer.
+// Close implements io.Closer. Raft removes old snapshots in it without saying which, so all are held until it returns.
 func (s pacedSink) Close() error {
 	for dir := range s.store.finished() {
-		defer s.store.hold(dir)()
+		release := s.store.hold(dir)
+		defer release()
 	}
 	return s.end(s.SnapshotSink.Close)
 }
