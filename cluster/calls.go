@@ -69,9 +69,9 @@ func (n *Node) ServePeer(ctx context.Context, from raftfix.ServerID, method byte
 	case roster.MethodCallBack:
 		return n.leader.reach.Serve(ctx, from), nil
 	case roster.MethodStorage:
-		return n.disk.serve(), nil
+		return n.disk.own.serve(), nil
 	case roster.MethodDiskFull:
-		n.disk.noteOtherFull()
+		n.disk.own.noteOtherFull()
 		return nil, nil
 	case roster.MethodPresence:
 		return n.departure.ServePresence(), nil

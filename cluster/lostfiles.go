@@ -25,7 +25,7 @@ const retryAfterLoss = 999 * time.Millisecond
 
 // checkDurable refuses op if it would be acknowledged, and then be lost at the next start.
 func (g *diskGuard) checkDurable(op fsm.Op) error {
-	if !g.volatile.Load() || runsWithoutFiles(op.Kind()) {
+	if !g.lastVerdict().volatile || runsWithoutFiles(op.Kind()) {
 		return nil
 	}
 	return &Error{Reason: NotReady, RetryAfter: retryAfterLoss, Err: ErrFilesLost}
@@ -46,19 +46,20 @@ func runsWithoutFiles(kind fsm.Kind) bool {
 	return false
 }
 
-// hasLostFiles reports whether this node has.
-func (g *diskGuard) hasLostFiles() bool {
-	own := g.own.Load()
-	return own != nil && own.lost
+// hasLostFiles reports whether this node's files were deleted or replaced. It keeps running, because its memory may be
+// the last copy.
+func (d *ownDisk) hasLostFiles() bool {
+	s := d.latest.Load()
+	return s != nil && s.lost
 }
 
 // checkUpload refuses a backup that this node would have to keep in its directory.
-func (g *diskGuard) checkUpload() error {
-	if !g.hasLostFiles() {
+func (d *ownDisk) checkUpload() error {
+	if !d.hasLostFiles() {
 		return nil
 	}
 	return &Error{Reason: Conflict, Err: fmt.Errorf(
-		"%s has lost its files. Send the backup to another node, or to a new cluster if most voters have lost theirs", NameOf(g.members.Self))}
+		"%s has lost its files. Send the backup to another node, or to a new cluster if most voters have lost theirs", d.name)}
 }
 
 // voterSpaces is what the voters have told the leader. A silent one is nil.
@@ -87,18 +88,11 @@ func (v voterSpaces) lackFiles() bool {
 
 func (v voterSpaces) hasLost(id raftfix.ServerID) bool { return v[id] != nil && v[id].lost }
 
-func (g *diskGuard) knownVoters() voterSpaces {
-	if v := g.voters.Load(); v != nil {
-		return *v
-	}
-	return nil
-}
-
 // checkRemoval refuses to remove a voter without which the cluster would begin to refuse changes. It asks the voters
 // again, because a node that is to be removed has often just handed over to this one.
 func (g *diskGuard) checkRemoval(removed raftfix.Server) error {
 	remaining := slices.DeleteFunc(g.otherVoters(), func(s raftfix.Server) bool { return s.ID == removed.ID })
-	voters := voterSpaces{g.members.Self: g.own.Load()}
+	voters := voterSpaces{g.members.Self: g.own.latest.Load()}
 	for i, s := range roster.AskAll(remaining, g.spaceOf) {
 		voters[remaining[i].ID] = s
 	}
@@ -106,7 +100,7 @@ func (g *diskGuard) checkRemoval(removed raftfix.Server) error {
 	if !voters.lackFiles() || !raftfix.Lists(g.members.Voters(), removed.ID) {
 		return nil
 	}
-	voters[removed.ID] = g.own.Load()
+	voters[removed.ID] = g.own.latest.Load()
 	if removed.ID != g.members.Self {
 		voters[removed.ID] = g.spaceOf(removed)
 	}
@@ -120,7 +114,7 @@ func (g *diskGuard) checkRemoval(removed raftfix.Server) error {
 
 // checkSuccessor refuses a transfer to a voter that has lost its files. It would refuse changes until it has handed over again.
 func (g *diskGuard) checkSuccessor(id raftfix.ServerID) error {
-	if g.knownVoters().hasLost(id) && !g.volatile.Load() {
+	if v := g.lastVerdict(); v.voters.hasLost(id) && !v.volatile {
 		return &Error{Reason: Conflict, Err: fmt.Errorf("%s has lost its files, so it should not lead", NameOf(id))}
 	}
 	return nil
@@ -128,7 +122,7 @@ func (g *diskGuard) checkSuccessor(id raftfix.ServerID) error {
 
 // preferIntact leaves out the voters that have lost their files, if one of the others responds.
 func (g *diskGuard) preferIntact(voters []raftfix.Server) []raftfix.Server {
-	known := g.knownVoters()
+	known := g.lastVerdict().voters
 	intact := slices.DeleteFunc(slices.Clone(voters), func(s raftfix.Server) bool { return known.hasLost(s.ID) })
 	if slices.ContainsFunc(intact, func(s raftfix.Server) bool { return known[s.ID] != nil }) {
 		return intact

@@ -94,9 +94,11 @@ func newNode(cfg Config) *Node {
 	n.succession = &succession{members: members, calls: life.Calls, rtt: cfg.RTT}
 	n.transfers = raftfix.NewTransfers(members.Raft, members.Leads)
 	n.disk = &diskGuard{
-		life: life, members: members, peers: peers, transfers: n.transfers,
-		heartbeat: heartbeat, log: log, troubles: n.troubles, freeSpace: cfg.FreeSpace, mark: cfg.StorageLow,
-		checkSpace: cfg.Stores.CheckSpace, checkFiles: watchFiles(cfg), alarm: make(chan struct{}, 1),
+		life: life, members: members, peers: peers, transfers: n.transfers, heartbeat: heartbeat, log: log,
+		own: ownDisk{
+			name: NameOf(members.Self), log: log, troubles: n.troubles, freeSpace: cfg.FreeSpace, mark: cfg.StorageLow,
+			checkSpace: cfg.Stores.CheckSpace, checkFiles: watchFiles(cfg), alarm: make(chan struct{}, 1),
+		},
 	}
 	n.rivals = &discovery.Rivals{
 		Life: life, Members: members, Store: store, Stable: cfg.Stores.Stable, StoreAt: n.storeAt, URLs: cfg.otherURLs(),
@@ -126,7 +128,7 @@ func newNode(cfg Config) *Node {
 		transfers: n.transfers, disk: n.disk, heartbeat: heartbeat, rtt: cfg.RTT, log: log,
 	}
 	n.departure = &duties.Departure{
-		Life: life, Members: members, Peers: peers, Store: store, Age: n.Age, LostFiles: n.disk.hasLostFiles, Heartbeat: heartbeat, Log: log,
+		Life: life, Members: members, Peers: peers, Store: store, Age: n.Age, LostFiles: n.disk.own.hasLostFiles, Heartbeat: heartbeat, Log: log,
 	}
 
 	n.commits = &duties.CommitWatch{

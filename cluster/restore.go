@@ -131,7 +131,7 @@ func (r *restorer) receive(ctx context.Context, from io.Reader, o RestoreOrder) 
 	if o.MinEpoch > MaxMinEpoch {
 		return nil, &fsm.InvalidError{Field: "min-epoch", Problem: fmt.Sprintf("is above %d", uint64(MaxMinEpoch))}
 	}
-	if err := r.proposer.disk.checkUpload(); err != nil {
+	if err := r.proposer.disk.own.checkUpload(); err != nil {
 		return nil, err
 	}
 	if !r.uploading.CompareAndSwap(false, true) {

@@ -147,7 +147,7 @@ func (n *Node) startRaft() error {
 			n.metrics.LogWrites.Observe(took.Seconds())
 			n.writes.add(took)
 		},
-		OnRefused:  n.disk.noteRefusal,
+		OnRefused:  n.disk.own.noteRefusal,
 		OnTruncate: func(wasted int64) { n.store.Backlog.Written.Add(wasted) },
 	})
 	if err != nil {

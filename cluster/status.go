@@ -34,7 +34,7 @@ func (n *Node) Status() Status {
 		AppliedIndex: n.store.Head.Load().Index, SnapshotFailures: n.snapshotter.Failures.Load(),
 		AppliedBytes: n.store.Backlog.Written.Load(),
 	}
-	s.StorageMark, s.RecentWrites, s.ClockSteps = n.disk.mark, n.writes.summary(), n.clock.steps()
+	s.StorageMark, s.RecentWrites, s.ClockSteps = n.disk.own.mark, n.writes.summary(), n.clock.steps()
 	s.LastContact, s.FoundsAlone = n.sinceContact(), len(n.rivals.URLs) == 0 && !n.cfg.Replica
 	r := n.members.Running()
 	if r == nil {
@@ -46,7 +46,7 @@ func (n *Node) Status() Status {
 	}
 	s.Term, s.CommitIndex = r.CurrentTerm(), r.CommitIndex()
 	s.Leader, _ = n.Leader()
-	if own := n.disk.own.Load(); own != nil {
+	if own := n.disk.own.latest.Load(); own != nil {
 		s.FreeSpace, s.StorageLow = own.free, own.low
 	}
 	return s
