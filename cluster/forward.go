@@ -28,6 +28,10 @@ const (
 
 	maxPatience = time.Minute // for which the leader works on a forwarded command
 	maxReason   = 64          // bytes
+
+	// filesLostMark stands for ErrFilesLost, in the place of the retry time of a NotReady. Nodes of 0.11.0 send and
+	// expect it. They would take an error with a further field for an unknown outcome.
+	filesLostMark = 999
 )
 
 // startForward is start on a follower. If the command certainly never reached the leader, the
@@ -188,7 +192,11 @@ func encodeReply(decision *fsm.Decision, err error) ([]byte, error) {
 		e.Byte(replyError)
 		e.String(string(failed.Reason))
 		e.Bool(failed.Unknown)
-		e.Int(failed.RetryAfter.Milliseconds())
+		if errors.Is(failed, ErrFilesLost) {
+			e.Int(filesLostMark)
+		} else {
+			e.Int(failed.RetryAfter.Milliseconds())
+		}
 	default:
 		return nil, err
 	}
@@ -206,9 +214,10 @@ func decodeReply(reply []byte) (*fsm.Decision, error) {
 		decision = fsm.DecodeDecision(d)
 	case replyError:
 		failed.Reason, failed.Unknown = Reason(d.String(maxReason)), d.Bool()
-		failed.RetryAfter = time.Duration(d.Int()) * time.Millisecond
-		if failed.Reason == NotReady && failed.RetryAfter == retryAfterLoss {
-			failed.Err = ErrFilesLost
+		if ms := d.Int(); ms == filesLostMark && failed.Reason == NotReady {
+			failed.RetryAfter, failed.Err = time.Second, ErrFilesLost
+		} else {
+			failed.RetryAfter = time.Duration(ms) * time.Millisecond
 		}
 	default:
 		d.Fail(fmt.Errorf("response of kind %d", tag))

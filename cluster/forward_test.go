@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"reflect"
@@ -30,6 +31,7 @@ func TestReply(t *testing.T) {
 	for _, failed := range []*Error{
 		{Reason: Overloaded, RetryAfter: time.Second},
 		{Reason: Lost, Unknown: true},
+		{Reason: NotReady, RetryAfter: time.Second, Err: ErrFilesLost},
 		{Reason: TimedOut, Unknown: true, RetryAfter: 250 * time.Millisecond},
 	} {
 		reply, err := encodeReply(nil, failed)
@@ -49,6 +51,22 @@ func TestReply(t *testing.T) {
 		if _, err := decodeReply(bad); !errors.As(err, &got) || !got.Unknown {
 			t.Errorf("%x: %v, want an unknown outcome", bad, err)
 		}
+	}
+}
+
+// TestReplyAboutLostFiles: if this fails, a follower doesn't name lost files while it or its leader runs 0.11.0.
+func TestReplyAboutLostFiles(t *testing.T) {
+	var released codec.Encoder
+	released.Byte(1)
+	released.String("not_ready")
+	released.Bool(false)
+	released.Int(999)
+	_, refusal := decodeReply(released.Bytes)
+	if !errors.Is(refusal, ErrFilesLost) {
+		t.Fatalf("decoded %v, want %v", refusal, ErrFilesLost)
+	}
+	if reply, err := encodeReply(nil, refusal); err != nil || !bytes.Equal(reply, released.Bytes) {
+		t.Errorf("encoded %x, %v, want %x", reply, err, released.Bytes)
 	}
 }
 

@@ -19,16 +19,12 @@ import (
 var ErrFilesLost = errors.New("files of the data directories are gone or replaced, so the cluster refuses changes. " +
 	"Back up now with fencekv backup, and restart no node before that")
 
-// retryAfterLoss is the time by which a follower knows ErrFilesLost in the leader's refusal. Earlier releases would
-// take a reply with a further field for an unknown outcome. Callers get whole seconds.
-const retryAfterLoss = 999 * time.Millisecond
-
 // checkDurable refuses op if it would be acknowledged, and then be lost at the next start.
 func (g *diskGuard) checkDurable(op fsm.Op) error {
 	if !g.lastVerdict().volatile || runsWithoutFiles(op.Kind()) {
 		return nil
 	}
-	return &Error{Reason: NotReady, RetryAfter: retryAfterLoss, Err: ErrFilesLost}
+	return &Error{Reason: NotReady, RetryAfter: time.Second, Err: ErrFilesLost}
 }
 
 // runsWithoutFiles reports whether a cluster that has lost its files still commits a kind of operation.
