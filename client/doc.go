@@ -12,17 +12,52 @@
 // time, but a process that is paused notices too late that it lost the lock. The store sees the old
 // token and refuses its late write.
 //
-// # Other tasks
+// # Methods by task
 //
-//   - To read or change one key, use [Client.Get], [Client.Put] and [Client.Delete]. Add [If] to
-//     change it only if nobody else has.
-//   - To change several keys, all or none, use [Client.Txn].
-//   - To read all keys under a prefix, use [Client.Tree], or [Client.All] if there are many.
-//   - To keep a configuration current, use [FollowConfig].
-//   - To keep the keys under a prefix current, use [Client.Follow]. To see every change, use [Client.Watch].
-//   - To list a server for as long as it runs, use [Client.Register].
-//   - To test your code against a real store, use [github.com/fencekv/fencekv/client/clienttest].
+// Locks and fenced writes:
 //
+//   - Write under a lock: [Client.Lock], then [Client.Put], [Client.Delete] or [Client.Txn].
+//   - Run a job once: [Client.RunOnce], [Client.StartRun].
+//   - Renew a lease yourself: [Client.Acquire], [Client.Renew], [Client.Release].
+//   - Shut out other writers: [Client.Touch], [Client.Require], [Client.Revoke], [Client.RevokeIf].
+//   - Record that your database enforces a token: [Client.ReportPoint].
+//   - Inspect locks: [Client.Locks], [Client.LockDetail], [Client.IsFenced], [Client.Decisions].
+//
+// Keys:
+//
+//   - Read: [Client.Get], [Client.Tree] for a prefix, [Client.All] or [Client.List] for many keys.
+//   - Write: [Client.Put] and [Client.Delete], with [If] to write only if nobody else has.
+//   - Write several keys: [Client.Txn] for all or none, [Client.Batch] for independent writes.
+//   - Try a write first: [Client.CheckTxn], [Client.CheckKinds], [Client.CheckUndo], [Client.CheckPart].
+//   - Write a key that expires: [Client.PutWithTTL], or [Client.Register] for a running server.
+//   - Stay current: [Client.Follow], or [Client.Watch] and [Client.WatchStore] for every change.
+//   - Look back: [Client.History], [Client.Changes], [Client.TreeAt], [Client.Diff].
+//   - Go back: [Client.Rollback], [Client.CheckRollback].
+//   - Limit the history: [Client.Policies], [Client.SetPolicy], [Client.Erase].
+//
+// Configuration:
+//
+//   - Keep it current and take part in rollouts: [FollowConfig], or its parts [Client.NewReporter]
+//     and [Client.NewGate].
+//   - Supervise rollouts: [Client.Rollouts], [Client.RolloutStatus], [Client.AbortRollout],
+//     [Client.AcceptRollout].
+//   - Find the values that must not be shown: [Client.WriteOnly], [Client.WriteOnlyMarks].
+//
+// The cluster:
+//
+//   - Inspect it: [Client.Status], [Client.Ready], [Client.Cluster], [Client.StoreID].
+//   - Change it: [Client.PromoteMember], [Client.RemoveMember], [Client.TransferLeadership],
+//     [Client.FinalizeUpgrade].
+//   - Back up and restore: [Client.Backup], [Client.PlainBackup], [Client.Restore], [Client.CheckRestore].
+//   - Control access: [Client.Whoami], [Client.Access], [Client.ChangeAccess], [Client.CheckIssuer].
+//
+// The client itself:
+//
+//   - Log in early, and close connections: [Client.Login], [Client.Close].
+//   - Resolve an unknown outcome: [Client.RequestFate], [Client.Seal].
+//   - Make your own requests: [Client.Do], [Client.AuthToken], [Client.Trusts], [Client.CheckPrivate].
+//
+// To test your code against a real store, use [github.com/fencekv/fencekv/client/clienttest].
 // The examples are whole programs. Start "fencekv dev", and they find it.
 //
 // # Retries
