@@ -451,7 +451,7 @@ export function isConfidential(endpoint) {
   return protocol === "https:" || /^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname);
 }
 
-// fetch would refuse a bad header, too, but that would look like a lost connection.
+// Every call runs this, so it is a plain loop. present() would allocate an array for each header.
 function headersOf({ headers, requestId, requestBase, storeId }, secret) {
   const all = merge(headers, {
     // Without quotes, a node ignores an ID that looks like a tracer's.
@@ -465,6 +465,7 @@ function headersOf({ headers, requestId, requestBase, storeId }, secret) {
   for (const name of Object.keys(all)) {
     const value = all[name];
     if (!isPresent(value)) continue;
+    // fetch would refuse a bad header, too, but that would look like a lost connection.
     if (/[^ -~\x80-\xff]/.test(value)) {
       throw invalid(`${name} can't be sent.\nUse one line of plain text.`);
     }
