@@ -36,7 +36,8 @@ func (c *Caller) TxnFromFile(ctx context.Context, cmd *cobra.Command, body []byt
 	return decode[wire.Committed](c.Do(ctx, op))
 }
 
-// fencing is IsFenced with the reason. Only the command line takes locks that its user did not ask for.
+// fencing is IsFenced, and also says whether key requires a token, so that a command must not take the lock itself.
+// Only the command line takes locks that its user did not ask for.
 func (c *Caller) fencing(ctx context.Context, key string) (*wire.Fenced, error) {
 	defer c.Progress.ShowIfIdle(WaitingForCluster)()
 	return decode[wire.Fenced](c.Do(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteFenced + wire.KeyPath(key)}))
