@@ -16,6 +16,9 @@ const (
 // logQueue is a queue in front of the log. Write never waits, because the log can get stuck: its
 // disk hangs, or the program behind a pipe stops reading. A node that waited for it would hold up
 // the whole cluster. Lines that do not fit are dropped and counted.
+//
+// The queue of package term can't serve here. It waits for each message, and cuts long ones into
+// pieces, which would mix the lines of the four queues in front of the audit log.
 type logQueue struct {
 	out     io.Writer
 	notice  func(dropped uint64) []byte // the line that stands for those that were dropped
