@@ -49,7 +49,7 @@ func (f *ConsumerFlags) Define(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringArrayVar((*[]string)(&f.Prefix), "prefix", nil, "use the keys under `PREFIX/`; repeatable, and later ones win")
 	flags.BoolVar(&f.Watch, "watch", false, "keep running, and react to every change")
-	flags.StringVar(&f.wait, "wait", "2s:10s", "`MIN:MAX`: react after MIN without a change, or at the latest MAX after the first change")
+	flags.StringVar(&f.wait, "wait", "2s:10s", "react within `MIN:MAX`: after MIN without a change, or at the latest MAX after the first change")
 	flags.StringVar(&f.Cache, "cache", "", "save the values in `FILE`, and start from it if the current ones can't be read")
 	cli.WarnsIfEmpty(flags, "cache", "a start without the cluster has no saved values")
 	flags.BoolVar(&f.strictCache, "strict-cache", true, "refuse a cache that was written for other endpoints")
