@@ -154,7 +154,6 @@ var whyNotRefused = map[verdict]string{
 	setsNewValue:       "the file has a new value for it",
 	changesPassword:    "only apply compares passwords",
 	lacksHistory:       "its history is too short to compare",
-	precedesRestore:    "it was written before a restore",
 	revertsOtherAuthor: "the plan takes it back",
 }
 

@@ -241,7 +241,7 @@ func pastOf(h *client.History) keyPast {
 // readPrefix reads the history from its newest page on, until it has a mark before all unmarked last writes. Older
 // marks would change no verdict.
 func (r pastReader) readPrefix(ctx context.Context, page *client.Changes, pasts []keyPast) (_ prefixPast, err error) {
-	prefix := prefixPast{restore: page.Restored}
+	var prefix prefixPast
 	note := func(revision, token uint64, requestID string) {
 		if token != 0 {
 			prefix.firstFenced = min(revision, cmp.Or(prefix.firstFenced, revision))

@@ -27,7 +27,6 @@ const (
 	setsNewValue       verdict = "new_value"
 	changesPassword    verdict = "password"
 	lacksHistory       verdict = "missing_history"
-	precedesRestore    verdict = "before_restore"
 	revertsOtherAuthor verdict = "other_author"
 )
 
@@ -67,7 +66,6 @@ type prefixPast struct {
 	firstChange uint64
 	firstFenced uint64 // every plan has a token, so none was applied before this
 	firstMark   uint64
-	restore     uint64
 }
 
 // judgeHotfix returns the verdict on a key, and the write that it is about. A plan reverts a hotfix if:
@@ -103,10 +101,6 @@ func judgeHotfix(k keyPast, prefix prefixPast) (verdict, keyWrite) {
 	takesBackAdd := k.deletes && !hasDeployment && k.isComplete && isAddedLater
 	returns := takesBackAdd || hasPlanned(earlier)
 	switch {
-	case returns && setsPassword:
-		return revertsHotfix, last
-	case last.Revision <= prefix.restore: // the restore may have taken later deployments away
-		return precedesRestore, last
 	case returns:
 		return revertsHotfix, last
 	case setsPassword && (!k.isComplete || k.comparison == impossible):

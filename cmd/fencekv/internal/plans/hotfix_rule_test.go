@@ -158,8 +158,6 @@ func TestJudgeHotfix(t *testing.T) {
 		{"... put=2 put=3", "2", marked, false, revertsHotfix, 20},
 		{"... target=1 put=2", "3", marked, false, setsNewValue, 20},
 		{"... target=1 undo=2", "1", marked, false, lacksHistory, 20},
-		{"target=1 put=2", "1", prefixPast{firstFenced: 10, restore: 25}, false, precedesRestore, 20},
-		{"target=1 put=2", "1", prefixPast{firstFenced: 10, restore: 15}, false, revertsHotfix, 20},
 	} {
 		past := parsePast(c.writes, c.planned)
 		past.isPassword = c.isPassword
