@@ -71,13 +71,15 @@ func (p *Plan) refuseHotfixes(a *cli.App, refused []*hotfix) error {
 		would = "may"
 	}
 	lines := []string{"this plan " + would + " revert " + what + ". Nothing was changed"}
-	var commands, flags []string
+	var commands, flags, rollbackFlags []string
 	for _, h := range refused[:min(len(refused), namedHotfixes)] {
 		lines = append(lines, fmt.Sprintf("  %s: %s%s", term.Printable(h.key), h.byline(), h.remark()))
+		flag := "--" + ReplaceHotfixFlag + " " + term.Printable(shell.Word(h.key))
 		if h.isRollback { // a command would bring the bad value back, without stages
+			rollbackFlags = append(rollbackFlags, flag)
 			continue
 		}
-		flags = append(flags, "--"+ReplaceHotfixFlag+" "+term.Printable(shell.Word(h.key)))
+		flags = append(flags, flag)
 		if h.isPassword { // the old one may have leaked
 			continue
 		}
@@ -91,13 +93,13 @@ func (p *Plan) refuseHotfixes(a *cli.App, refused []*hotfix) error {
 		lines = append(lines, fmt.Sprintf("  ... and %d more, which fencekv diff --full shows", more))
 	}
 	pass := term.Mark(p.saved != nil, "make a new plan and ") + "pass"
-	if slices.ContainsFunc(refused, func(h *hotfix) bool { return h.isRollback }) {
+	if rollbackFlags != nil {
 		lines = append(lines, "After a rollback or an abort, revert the commits that it took back, until the files have the stored values.",
-			"If their change has become safe, "+pass+" --replace-hotfix for each of its keys.")
+			"If their change has become safe, "+pass+":", "  "+strings.Join(rollbackFlags, " "))
 	}
 	lines = append(lines, "To keep a hotfix, put its value into the file, or make the same delete there.")
 	if commands != nil {
-		lines = slices.Concat(lines, []string{"To end it at once, without canaries, roll it back:"}, commands)
+		lines = slices.Concat(lines, []string{"To end it at once, without stages or a bake, roll it back:"}, commands)
 	}
 	if flags != nil {
 		lines = append(lines, "To let the plan replace it, "+pass+":", "  "+strings.Join(flags, " "))
