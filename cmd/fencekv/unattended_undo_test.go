@@ -18,7 +18,7 @@ func TestLeaderRecordsWhoFailed(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.killAfter(2*time.Second, badMerge, "")
 		time.Sleep(time.Minute)
-		s.fencekv("rollout status app/"+s.asCI, "", 0, `failure +\S+ fails its health check: no database`)
+		s.fencekv("rollout status app/"+s.asCI, "", 0, `why undone +\S+ fails its health check: no database`)
 		secret := filepath.Join(s.t.TempDir(), "reader")
 		s.fencekv("access grant reader app/ read"+s.asAdmin, "", 0, "")
 		s.fencekv("access secret reader "+secret+s.asAdmin, "", 0, "")
@@ -51,7 +51,7 @@ func TestLeaderQuotesOnlyItsOwnPrefix(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		j.kill()
 		time.Sleep(time.Minute)
-		s.fencekv("rollout status web/"+s.asAdmin, "", 0, `failure +w4 refused the values\n`)
+		s.fencekv("rollout status web/"+s.asAdmin, "", 0, `why undone +w4 refused the values\n`)
 	})
 }
 
@@ -64,7 +64,7 @@ func TestLeaderUndoesFlapping(t *testing.T) {
 			time.Sleep(5 * time.Second)
 		}
 		s.nodeHasEnded(wire.PhaseRolledBack)
-		s.fencekv("rollout status app/"+s.asCI, "", 0, `failure +\S+ has failed three health checks.*: no database`)
+		s.fencekv("rollout status app/"+s.asCI, "", 0, `why undone +\S+ has failed three health checks.*: no database`)
 	})
 }
 

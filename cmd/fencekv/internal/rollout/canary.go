@@ -54,11 +54,38 @@ func describeFailingCanary(all []wire.Canary) string {
 func isLost(c wire.Canary) bool { return c.State == wire.ConsumerLost }
 
 func explainLostCanary(c *cli.Caller, lost wire.Canary) error {
-	text := "a canary has ended before it was healthy\nAnother instance tries the values within five minutes, or at the next write"
-	if lost.Prefix != "" && !lost.Restored {
-		text += "\nIf the newest write is bad, take it back: " + c.Advise("fencekv rollback %s --only %d", lost.Prefix, lost.Revision)
+	const text = "a canary has ended before it was healthy\nAnother instance tries the values within five minutes, or at the next write"
+	return errors.New(text + adviseTakingBack(c, []wire.Canary{lost}))
+}
+
+func isFailing(c wire.Canary) bool { return c.Failing }
+
+// adviseTakingBack returns a further line for each write whose canary fails.
+func adviseTakingBack(c *cli.Caller, all []wire.Canary) string {
+	var lines []string
+	for _, canary := range all {
+		if !canary.Failing || canary.Prefix == "" {
+			continue
+		}
+		line := "\nIf the newest write is bad, take it back: " + c.Advise("fencekv rollback %s --only %d", canary.Prefix, canary.Revision)
+		if canary.Restored { // no rollback undoes a restore
+			line = "\n" + trees.AdviseHistory(c, canary.Prefix)
+		}
+		if !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
 	}
-	return errors.New(text)
+	return strings.Join(lines, "")
+}
+
+// adviseSearching returns a further line if a canary fails, and no cause has a way back. Otherwise accept would be
+// the only command that status offers.
+func adviseSearching(c *cli.Caller, s *wire.RolloutStatus) string {
+	hasWayBack := func(cause wire.Cause) bool { return len(cause.Undo) > 0 || cause.Rollout != nil }
+	if !slices.ContainsFunc(s.Canaries, isFailing) || len(s.Causes) == 0 || slices.ContainsFunc(s.Causes, hasWayBack) {
+		return ""
+	}
+	return "\n" + trees.AdviseHistory(c, s.Prefix)
 }
 
 // adviseAccepting returns a further line for each write that waits for a canary.
@@ -93,13 +120,19 @@ func acceptWrites(ctx context.Context, a *cli.App, c *cli.Caller, prefix string,
 	for _, canary := range awaited {
 		revision = max(revision, canary.Revision)
 	}
+	failing := slices.IndexFunc(awaited, isFailing)
+	if failing >= 0 {
+		effect := "The canary " + term.Printable(describeCanary(awaited[failing])) + ". If you accept, all get the values of the canary."
+		if err := cli.Confirm(ctx, a, effect, "Give these values to all consumers?"); err != nil {
+			return err
+		}
+	}
 	_, err := c.Put(ctx, canaries.AcceptedKey(prefix), []byte(wire.FormatNumber(revision)), client.Reason("accepted"))
 	if err != nil {
 		return cli.AsRefusal(err)
 	}
-	if first := awaited[0]; first.Failing {
-		cli.Notef(a, "warning: all consumers now get values with which %s\nTo follow them: %s\n",
-			term.Printable(first.Name+" "+first.Failure), a.Flags.Advise("fencekv rollout status %s --watch", prefix))
+	if failing >= 0 {
+		cli.Notef(a, "To follow the consumers: %s\n", a.Flags.Advise("fencekv rollout status %s --watch", prefix))
 	}
 	accepted := struct {
 		Prefix   string `json:"prefix"`

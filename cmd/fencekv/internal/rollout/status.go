@@ -111,7 +111,7 @@ func printStatus(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.Rollout
 	case state == wire.RolloutRefused && trees.IsUnderWay(s.Rollout) && rollouts.CountBlamed(s.Counts) > 0:
 		err = errors.New("not all consumers work with the current keys\nThe pipeline is about to undo its change")
 	case state == wire.RolloutRefused:
-		err = fmt.Errorf("not all consumers work with the current keys\n%s", trees.AdviseRefusal(ctx, c, s))
+		err = fmt.Errorf("not all consumers work with the current keys\n%s%s", trees.AdviseRefusal(ctx, c, s), adviseSearching(c, s))
 	case state == wire.RolloutStuck:
 		err = fmt.Errorf("the change is stuck: %s made no progress for ten minutes\nRead the logs of those that are marked as lagging",
 			term.CountOf(int(s.Counts.Lagging), "consumer"))
@@ -119,7 +119,7 @@ func printStatus(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.Rollout
 		err = explainLostCanary(c, s.Canaries[slices.IndexFunc(s.Canaries, isLost)])
 	default:
 		if advice := adviseAccepting(c, s.Canaries); advice != "" {
-			cli.Notef(a, "The others follow when the canary passes its health check%s\n", advice)
+			cli.Notef(a, "The others follow when the canary passes its health check%s%s\n", adviseTakingBack(c, s.Canaries), advice)
 		}
 		return nil
 	}
@@ -216,20 +216,37 @@ func summarySheet(s *wire.RolloutStatus) term.Sheet {
 			trees.DescribePhase(r.Phase, r.ContinuedBy), r.Revision, r.Prefix)})
 	}
 	if r := s.Rollout; r != nil {
-		rows = append(rows,
-			[]string{"last rollout", fmt.Sprintf("%s, revision %d by %s, %s", trees.DescribePhase(r.Phase, r.ContinuedBy), r.Revision, pipelineName(r), r.At)},
-			[]string{"reason", r.Reason}, []string{"failure", r.Failure}, []string{"ended by", r.EndedBy})
-		if trees.IsUnderWay(r) && r.Unattended {
-			rows = append(rows, []string{"unattended", "if the pipeline dies, the leader continues the rollout"})
-		}
-		if r.Stage != nil {
-			rows = append(rows, []string{"reached", trees.DescribeStage(r.Stage)})
-		}
+		rows = append(rows, rolloutRows(r, s.Change)...)
 	}
 	if u := s.Untested; u != nil {
 		rows = append(rows, []string{"untested", u.Why + term.Mark(u.Over, ". That is over")})
 	}
 	return term.Sheet{Rows: rows}
+}
+
+// rolloutRows describes the latest rollout. newest may be nil.
+func rolloutRows(r *wire.Rollout, newest *wire.LatestChange) [][]string {
+	failure, stage := []string{"failure", r.Failure}, r.Stage
+	if r.Phase == wire.PhaseRolledBack {
+		failure[0] = "why undone"
+		// Beside a later change, its failure would look like a present one. Times sort as text.
+		if newest != nil && newest.At > r.At {
+			failure[1], stage = "", nil
+		}
+	}
+	rows := [][]string{
+		{"last rollout", fmt.Sprintf("%s, revision %d by %s, %s", trees.DescribePhase(r.Phase, r.ContinuedBy), r.Revision, pipelineName(r), r.At)},
+		{"reason", r.Reason},
+		failure,
+		{"ended by", r.EndedBy},
+	}
+	if trees.IsUnderWay(r) && r.Unattended {
+		rows = append(rows, []string{"unattended", "if the pipeline dies, the leader continues the rollout"})
+	}
+	if stage != nil {
+		rows = append(rows, []string{"reached", trees.DescribeStage(stage)})
+	}
+	return rows
 }
 
 // describeHidden says what the caller may not read, and which right shows it.

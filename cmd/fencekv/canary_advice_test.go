@@ -1,0 +1,74 @@
+package main
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// withFailingCanary runs a test after a bad put, whose canary has failed a check, but is not sick yet.
+func withFailingCanary(t *testing.T, test func(w *world, bad *fleetChange)) {
+	inWorld(t, 0, 1, func(w *world) {
+		web := w.deployPlain(fleetService{name: "web", kind: "FollowConfig", checked: true}, 3)
+		bad := w.change(&fleetChange{layer: web.own(), name: "size", method: "put", sickens: true, failsAfter: atStart})
+		w.pass(checkInterval)
+		test(w, bad)
+	})
+}
+
+// If this fails, somebody in a hurry sees only the command that breaks the other instances.
+func TestFailingCanaryLeadsBack(t *testing.T) {
+	withFailingCanary(t, func(w *world, bad *fleetChange) {
+		status, _ := w.command("oncall", "rollout status cfg/web/")
+		first := regexp.MustCompile(`fencekv (\w+ \S+ \S+ \d+)`).FindStringSubmatch(status)
+		if first == nil || first[1] != fmt.Sprint("rollback cfg/web/ --only ", bad.revision) {
+			w.t.Fatalf("the first advice is not the rollback:\n%s", status)
+		}
+		w.expectOutput(first[1], 0)
+		w.pass(3 * checkInterval)
+		w.expectOutput("rollout status cfg/web/", 0, "3 of 3 consumers healthy")
+	})
+}
+
+// If this fails, status offers only accept when it can't tell which of two writes is bad.
+func TestUnclearCanaryLeadsToHistory(t *testing.T) {
+	withFailingCanary(t, func(w *world, _ *fleetChange) {
+		w.expectOutput("put cfg/web/later 1", 0)
+		w.pass(2 * healthyWithin)
+		w.expectOutput("rollout status cfg/web/", wire.ExitRollout, "No undo is advised", "fencekv history cfg/web/")
+	})
+}
+
+// If this fails, accept gives all instances a value that fails its check, without a question.
+func TestAcceptOfFailingCanaryAsks(t *testing.T) {
+	withFailingCanary(t, func(w *world, bad *fleetChange) {
+		m := w.newMachine()
+		defer m.kill()
+		for _, line := range []string{"rollout accept cfg/web/", fmt.Sprint("rollout accept cfg/web/ --revision ", bad.revision)} {
+			var out strings.Builder
+			code := w.execute(w.t.Context(), "admin", &cli.App{Dial: m.dial}, &out, line)
+			if code != wire.ExitUsage || !strings.Contains(out.String(), "add --yes") {
+				w.t.Fatalf("%s exits with %d, want a question:\n%s", line, code, &out)
+			}
+		}
+		w.pass(checkInterval)
+		w.expectOutput("rollout status cfg/web/", 0, "2 other consumers wait")
+	})
+}
+
+// If this fails, the failure of an old rollout looks like that of today's incident.
+func TestStatusDropsOldFailure(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.merge(badMerge, "").ends(wire.ExitRollout, "the rollout failed")
+		s.fencekv("rollout status app/"+s.asAdmin, "", 0, `rolled-back.*\nwhy undone +\S+ fails its health check`)
+		time.Sleep(time.Minute)
+		s.fencekv("put app/later 1"+s.asAdmin, "", 0, "")
+		time.Sleep(time.Minute)
+		s.fencekv("rollout status app/"+s.asAdmin, "", 0, `rolled-back.*\n\nCONSUMER`)
+	})
+}
