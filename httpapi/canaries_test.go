@@ -35,6 +35,19 @@ func (s layerSite) startChecked(name string) wire.Config {
 	return got
 }
 
+// If this fails, doctor blames each layer of a service for a bad write in one of them.
+func TestFailedCanaryCountsInOneLayer(t *testing.T) {
+	withLayers(t, func(t *testing.T, s layerSite) {
+		s.startChecked("other")
+		old := s.startChecked("canary")
+		tried := s.next(asCanary, old, func() { s.commit("web/rps=3") })
+		s.reportChecked("canary", wire.ConsumerRefused, tried, old)
+		metrics := s.do("GET", "/metrics", "").body
+		equal(t, "the layer with the write", true, strings.Contains(metrics, `fencekv_canary_waiting{prefix="app/web/",state="refused"} 1`))
+		equal(t, "the number of layers", 1, strings.Count(metrics, "fencekv_canary_waiting{"))
+	})
+}
+
 // If this fails, a bad write reaches a program that runs or starts, or a good one never does.
 func TestLayersWaitForCanary(t *testing.T) {
 	withLayers(t, func(t *testing.T, s layerSite) {

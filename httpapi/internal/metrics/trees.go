@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"cmp"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/fencekv/fencekv/configuration/canaries"
@@ -18,7 +20,7 @@ var (
 	changeState   = prometheus.NewDesc("fencekv_change_state", "1 for the state of the newest change of a followed prefix, and 0 for the others.", []string{"prefix", "state"}, nil)
 	continued     = prometheus.NewDesc("fencekv_change_continued", "1 for a prefix whose rollout a node continues, because its pipeline is gone.", []string{"prefix"}, nil)
 	consumers     = prometheus.NewDesc("fencekv_consumers", "Consumers of a prefix. Those that lag also count as trying or waiting.", []string{"prefix", "state"}, nil)
-	canaryWaiting = prometheus.NewDesc("fencekv_canary_waiting", "Consumers of a prefix that keep their values until a canary is healthy, by its state: waiting, trying, failing, refused or lost.", []string{"prefix", "state"}, nil)
+	canaryWaiting = prometheus.NewDesc("fencekv_canary_waiting", "Consumers that keep their values until the canary of a write under the prefix is healthy, by its state: waiting, trying, failing, refused or lost.", []string{"prefix", "state"}, nil)
 	refusalCauses = prometheus.NewDesc("fencekv_refusal_causes", "Causes for which consumers fail: found in a change of the prefix, or unclear for its consumers.", []string{"prefix", "state"}, nil)
 	sickCauses    = prometheus.NewDesc("fencekv_sickness_causes", "Those of fencekv_refusal_causes whose consumers all run, and fail their health checks.", []string{"prefix", "state"}, nil)
 )
@@ -56,10 +58,10 @@ func (c treeCollector) Collect(to chan<- prometheus.Metric) {
 	}
 	trees = trees[:min(len(trees), maxTrees)]
 	canaries.AddToTrees(s, trees, now, readsAll)
+	for labels, n := range countWaiting(trees) {
+		to <- prometheus.MustNewConstMetric(canaryWaiting, prometheus.GaugeValue, n, labels[:]...)
+	}
 	for _, t := range trees {
-		for state, n := range countWaiting(t.Canaries) {
-			to <- prometheus.MustNewConstMetric(canaryWaiting, prometheus.GaugeValue, n, t.Prefix, state)
-		}
 		if t.ContinuedBy != "" { // only what needs a person is stuck
 			t.State = wire.RolloutRolling
 		}
@@ -79,14 +81,20 @@ func (c treeCollector) Collect(to chan<- prometheus.Metric) {
 	}
 }
 
-// countWaiting returns how many consumers wait, by the state of their canary.
-func countWaiting(all []wire.Canary) map[string]float64 {
-	waiting := map[string]float64{}
-	for _, c := range all {
-		if c.State == wire.ConsumerTrying && c.Failing {
-			c.State = "failing"
+// countWaiting returns how many consumers wait, by the prefix that has the write, and the state of their canary.
+func countWaiting(trees []wire.FollowedTree) map[[2]string]float64 {
+	waiting := map[[2]string]float64{}
+	for _, t := range trees {
+		inTree := map[[2]string]float64{}
+		for _, c := range t.Canaries {
+			if c.State == wire.ConsumerTrying && c.Failing {
+				c.State = "failing"
+			}
+			inTree[[2]string{cmp.Or(c.Prefix, t.Prefix), c.State}] += float64(c.Waiting)
 		}
-		waiting[c.State] += float64(c.Waiting)
+		for labels, n := range inTree { // each layer of a service lists the same canary
+			waiting[labels] = max(waiting[labels], n)
+		}
 	}
 	return waiting
 }
