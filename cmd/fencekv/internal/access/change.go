@@ -64,7 +64,8 @@ rights that it has. Separate RIGHTS with commas. "all" means every right for the
 prefix except rollout. A principal that was revoked is enabled again.
 
 A prefix that ends in a slash covers everything under it. Any other covers only
-the key or lock with that name. The prefix / is the whole store.`,
+the key or lock with that name. The prefix / is the whole store. Before it gives
+rights on every key, the command asks. Scripts must pass --yes.`,
 		Example: `  fencekv access grant bill app/bill/ read,write,lock
   fencekv access grant web app/web/ read,rollout
   fencekv access grant backup / backup`,
@@ -76,8 +77,8 @@ the key or lock with that name. The prefix / is the whole store.`,
 			if err != nil {
 				return err
 			}
-			if onKeys := rights & rightsFor("any/"); args[1] == "" && onKeys != 0 {
-				return fmt.Errorf("the prefix is empty, so %s would get %s on every key\nName a prefix such as app/. For the whole store, write /", term.Printable(name), onKeys)
+			if err := a.confirmWholeStore(cmd.Context(), name, args[1], rights); err != nil {
+				return err
 			}
 			var p wire.Principal
 			var before string // what the principal was, if it has no secret yet
@@ -106,6 +107,20 @@ the key or lock with that name. The prefix / is the whole store.`,
 			return a.say(p, fmt.Sprintf("%s has %s on %s\n", name, rightsOn(p.Grants, prefix), place(prefix)))
 		},
 	}
+}
+
+// confirmWholeStore guards against a shell variable that is not set, which turns "$PREFIX" and "$TEAM/" into the
+// whole store. Only the first is known to be a mistake.
+func (a *accessApp) confirmWholeStore(ctx context.Context, name, arg string, rights fsm.Right) error {
+	onKeys := rights & rightsFor("any/")
+	if onKeys == 0 || parsePrefix(arg) != "" {
+		return nil
+	}
+	effect := fmt.Sprintf("%s would get %s on every key", term.Printable(name), onKeys)
+	if arg == "" {
+		return fmt.Errorf("the prefix is empty, so %s\nName a prefix such as app/. For the whole store, write / and add --yes", effect)
+	}
+	return cli.Confirm(ctx, a.App, "The prefix / is the whole store, so "+effect+".", "Grant that?")
 }
 
 const enabledAgain = "enabled again, but its old secrets and certificates stay void"
