@@ -31,6 +31,8 @@ type Protections struct {
 	BackupEncryption State  `json:"backupEncryption"`
 	Audit            State  `json:"audit"`
 	AuditReads       State  `json:"auditReads"` // off if no prefix covers a key
+
+	AuditAwaitsKeys bool `json:"-"` // it has audited prefixes, but none covers a key
 }
 
 // Note is an audited prefix that covers no key, or a consumer that rollouts can't see. That can be on
@@ -48,7 +50,7 @@ func onIf(on bool) State {
 }
 
 func protectionsOf(n node) Protections {
-	p := Protections{n.String(), Unknown, Unknown, Unknown, Unknown, Unknown, Unknown, Unknown}
+	p := Protections{n.String(), Unknown, Unknown, Unknown, Unknown, Unknown, Unknown, Unknown, false}
 	s := n.Status
 	if s == nil {
 		return p
@@ -63,6 +65,7 @@ func protectionsOf(n node) Protections {
 		p.Backups = Failing
 	}
 	p.Audit, p.AuditReads = auditOf(n), auditReadsOf(s)
+	p.AuditAwaitsKeys = p.AuditReads == Off && len(s.AuditReads) > 0
 	return p
 }
 
@@ -133,7 +136,11 @@ func (r *Report) writeProtections(b *strings.Builder) {
 	fmt.Fprintln(table, "NODE\tTLS\tACCESS CONTROL\tENCRYPTION\tBACKUPS\tAUDIT")
 	for _, p := range r.Protections {
 		backups := detailed(p.Backups, p.BackupEncryption, "encrypted", "plain")
-		audit := detailed(p.Audit, p.AuditReads, "with reads", "no reads")
+		noReads := "no reads"
+		if p.AuditAwaitsKeys {
+			noReads = "no audited key yet"
+		}
+		audit := detailed(p.Audit, p.AuditReads, "with reads", noReads)
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n", printable(p.Node), p.TLS, p.AccessControl, p.Encryption, backups, audit)
 	}
 	_ = table.Flush() // a strings.Builder takes everything

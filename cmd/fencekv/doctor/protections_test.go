@@ -25,7 +25,8 @@ func TestProtections(t *testing.T) {
 		{"off off off off off", func(_ *node, s *wire.Status) {
 			s.CertificateEndsMs, s.AccessControl, s.Backup, s.AuditLog = map[string]int64{"raft": 1}, false, nil, new(false)
 		}},
-		{"on on off on, plain on, no reads", func(_ *node, s *wire.Status) {
+		{"on on off on, plain on, no reads", func(_ *node, s *wire.Status) { s.AuditLog = new(true) }},
+		{"on on off on, plain on, no audited key yet", func(_ *node, s *wire.Status) {
 			s.AuditLog, s.AuditReads, s.SettingProblems = new(true), []string{"a/"}, noKey
 		}},
 		{"on on off failing failing", func(_ *node, s *wire.Status) {

@@ -279,6 +279,10 @@ func showServeLine(a *cli.App, ca *authority.Authority, dir string, names []stri
 		fmt.Fprintf(out, "Make a secret for each new node, with: %s\n", a.Flags.Advise("fencekv access join-secret %s %s.secret", name, name))
 		fmt.Fprintln(out, "Then start it like this. URL is that of any node of the cluster:")
 	} else {
+		if server.IsLoopback(serve) {
+			fmt.Fprintln(out, "On loopback, the cluster has no access control. For that, run fencekv access new-secret admin.secret,")
+			fmt.Fprintln(out, "and give each node --admin-secret-file admin.secret.")
+		}
 		fmt.Fprintln(out, "Then start each node like this:")
 	}
 	trusted := filepath.Join(files, authority.CAFile)

@@ -54,7 +54,8 @@ func (m machines) check() error {
 		case owner == name:
 			return fmt.Errorf("--node %s is given twice", name)
 		case owner != "":
-			return fmt.Errorf("--settings needs a machine for each node, but %s and %s are both at %s", owner, name, host)
+			return fmt.Errorf("--settings needs a machine for each node, but %s and %s are both at %s\n"+
+				"To try them on one machine, leave out --settings. The command then prints how to start them", owner, name, host)
 		}
 		owners[host] = name
 	}

@@ -60,6 +60,9 @@ machine, so its key is never sent.`,
 			}
 			from.Access, from.MinEpoch = access, minEpoch
 			from.AllowOpen, from.AllowPlainDisk = allowOpen, allowPlainDisk
+			if err := checkAccessControl(cmd.Context(), a, from); err != nil {
+				return err
+			}
 			if err := checkOlderBackup(cmd.Context(), a, backup, from); err != nil {
 				return err
 			}

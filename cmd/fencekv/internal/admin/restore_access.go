@@ -58,7 +58,7 @@ func compareAccess(ctx context.Context, a *cli.App, c *cli.Caller, from client.R
 	if !from.Access {
 		lines = gap.lockedOut()
 	}
-	return slices.Concat(lines, gap.lostMappings(), gap.keptPrincipals()), nil
+	return slices.Concat(lines, gap.lostMappings(), gap.keptPrincipals(me.Name)), nil
 }
 
 func readAccess(from client.RestoreSource) (*fsm.Access, error) {
@@ -161,7 +161,7 @@ func (g *accessGap) lostMappings() (lines []string) {
 }
 
 // keptPrincipals names the principals that the cluster has, but with less than in the backup.
-func (g *accessGap) keptPrincipals() (lines []string) {
+func (g *accessGap) keptPrincipals(caller string) (lines []string) {
 	hasLostSecret := map[string]bool{}
 	for c := range g.saved.Credentials() {
 		valid := c.Expires == 0 || c.Expires > time.Now().UnixMilli()
@@ -175,7 +175,11 @@ func (g *accessGap) keptPrincipals() (lines []string) {
 		if !exists || running.Disabled || saved.Disabled {
 			continue
 		}
-		if hasLostSecret[saved.Name] {
+		switch {
+		case !hasLostSecret[saved.Name]:
+		case saved.Name == caller: // it has a credential that works
+			lines = append(lines, fmt.Sprintf("note: %s keeps its secrets. Those that it has only in the backup don't come back.", caller))
+		default:
 			secrets = append(secrets, saved.Name)
 		}
 		if !hasAllOf(&running, saved) {

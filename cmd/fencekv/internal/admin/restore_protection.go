@@ -12,6 +12,25 @@ import (
 	"github.com/fencekv/fencekv/snapshot/backupdir"
 )
 
+// checkAccessControl explains why --access fails in an open cluster. Nobody has the access right there, and the node
+// would advise asking an administrator.
+func checkAccessControl(ctx context.Context, a *cli.App, from client.RestoreSource) error {
+	if !from.Access {
+		return nil
+	}
+	c, err := a.Caller()
+	if err != nil {
+		return err
+	}
+	me, err := cli.Call(ctx, c, c.Whoami)
+	if err != nil || me.AccessControl {
+		return err
+	}
+	return cli.ExitWith(a, wire.ExitServer, errors.New("--access needs a cluster with access control, and this one has none. Nothing was changed\n"+
+		"Run this on a node's machine, and then restore with the secret that it makes:\n  fencekv access enable --data DIR\n"+
+		"To restore without access control, replace --access with --allow-open."))
+}
+
 // checkOlderBackup does for a backup below format 7 what the node does for newer ones. The cluster may have nodes
 // before 0.12.0, which would lay a protected store open. And the file doesn't say whether its cluster was
 // encrypted. Plain clusters encrypt their backups too, so an encrypted file only gets a warning.
