@@ -134,7 +134,7 @@ func (v Service) readReports(s *fsm.State) (running []rollouts.Report, ended []*
 
 func (v Service) readReport(s *fsm.State, e *fsm.Entry, layers []string) (rollouts.Report, bool) {
 	r, ok := rollouts.ReadReport(s, e)
-	return r, ok && takesPart(r) && r.Value.Sender() == v.sender && slices.Equal(r.Prefixes, layers)
+	return r, ok && takesPart(r) && hasKeys(r) && r.Value.Sender() == v.sender && slices.Equal(r.Prefixes, layers)
 }
 
 // refusesReports reports whether a full quota may keep a process from saying which keys it has.

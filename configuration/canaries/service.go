@@ -85,6 +85,10 @@ func takesPart(r rollouts.Report) bool {
 	return r.HasCheck && r.Stages && len(r.Prefixes) > 0 && len(r.Prefixes) <= maxLayers
 }
 
+// hasKeys is false for a process that reports before it has read any. It has nothing to keep, so it counts like one
+// without a report.
+func hasKeys(r rollouts.Report) bool { return r.Revision != 0 }
+
 func readRunning(s *fsm.State, key string) (rollouts.Report, bool) {
 	r, ok := rollouts.ReadReport(s, s.Entry(key))
 	return r, ok && !r.Entry.Now.Deleted

@@ -54,7 +54,7 @@ type Hold struct {
 // For returns the verdict for a caller whose service the decision is about.
 func (d *Decision) For(s *fsm.State, caller Caller) Verdict {
 	r, hasReport := readRunning(s, caller.Key)
-	if !hasReport {
+	if !hasReport || !hasKeys(r) {
 		return d.forUnknown(s, caller)
 	}
 	c := d.cohortOf(s, r.Entry)
@@ -83,7 +83,7 @@ func (d *Decision) For(s *fsm.State, caller Caller) Verdict {
 	return v
 }
 
-// forUnknown is For without a report.
+// forUnknown is For without a report that names keys.
 func (d *Decision) forUnknown(s *fsm.State, caller Caller) Verdict {
 	c := d.cohortOf(s, nil)
 	brief := Verdict{Waits: true, Hold: &Hold{isGone: true, isBrief: true}}
