@@ -350,10 +350,25 @@ func (w *world) hasBegunBefore(i *instance, f fleetFailure, c *fleetChange) bool
 // checkBlame checks that no advice undoes a good change. Only an accident right after one may be taken for its fault.
 func (w *world) checkBlame(v view) {
 	for _, c := range w.changes {
-		if !c.isBad() && slices.Contains(v.undone(""), c.revision) && !w.precedesAccident(c) {
+		if !c.isBad() && slices.Contains(v.undone(""), c.revision) && !w.precedesAccident(c) && !w.undoesAbortToo(v, c) {
 			w.breaks(adviceHeals, "the advice undoes %s: %s", c.value, v)
 		}
 	}
+}
+
+// undoesAbortToo reports whether the advice names an aborted change only together with its abort. The two cancel out,
+// and a rollback can't reach an earlier write of the key without them.
+func (w *world) undoesAbortToo(v view, c *fleetChange) bool {
+	for _, written := range w.writes {
+		if written.revision != c.revision {
+			continue
+		}
+		n := slices.IndexFunc(w.writes, func(s storedWrite) bool { return s.key == written.key && s.revision > c.revision })
+		if n < 0 || w.writes[n].value != w.valueAt(written.key, c.revision-1) || !slices.Contains(v.undone(""), w.writes[n].revision) {
+			return false
+		}
+	}
+	return c.aborted
 }
 
 // checkSuspects checks that the administrator finds the true cause among the suspects, if there are any.
