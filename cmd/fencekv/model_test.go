@@ -68,8 +68,8 @@ func TestModelOfFleet(t *testing.T) {
 // If this fails, a sickness from before or after an undone change holds up a good one, or undoes it.
 func TestModelOfUnrelatedSickness(t *testing.T) {
 	t.Parallel()
-	merges := (*world).drawMerges
-	for seed, story := range map[uint64]func(*world){199: merges, 203: merges, 239: merges, 264: (*world).drawDefaults} {
+	merges, defaults := (*world).drawMerges, (*world).drawDefaults
+	for seed, story := range map[uint64]func(*world){199: merges, 203: merges, 239: merges, 264: defaults, 1004: defaults} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { inWorld(t, seed, 1, story) })
 	}
 }

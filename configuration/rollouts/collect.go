@@ -170,7 +170,7 @@ func (sc *scope) relate(f *failureFacts, prefixes []string) *failureFacts {
 	f.cured = sc.isSparedByCure(x, sc.unfinished())
 	if r.Changes == 0 { // the pipeline only watches the keys as they are
 		f.hasChange = x.last.said == nil || !sc.anyChanges(prefixes, func(c *changes) bool { return c.since(x.latest.revision) })
-		f.beganWithChange = !x.isSickness() || sc.isWatchedSickness(f) // or a broken machine would fail each run
+		f.beganWithChange = sc.isWatchedFailure(f)
 		return f
 	}
 	found := sc.examine(x)
@@ -183,14 +183,41 @@ func (sc *scope) relate(f *failureFacts, prefixes []string) *failureFacts {
 	return f
 }
 
-// isWatchedSickness reports whether a sickness counts against a pipeline that has written nothing itself.
-func (sc *scope) isWatchedSickness(f *failureFacts) bool {
-	if change := sc.writeOf(sc.unfinished()); change != 0 {
-		return f.failure.began.has(change)
+// isWatchedFailure reports whether a failure counts against a pipeline that has written nothing itself. A broken
+// machine must not fail each run.
+func (sc *scope) isWatchedFailure(f *failureFacts) bool {
+	x := f.failure
+	if !x.isSickness() && !sc.leavesSickMachine(x) {
+		return true
 	}
-	onset := f.failure.first.firstSickReport()
-	isNew := onset != nil && onset.Revision > sc.rollout.Revision
-	return isNew || f.suspected
+	if change := sc.writeOf(sc.unfinished()); change != 0 {
+		return x.began.has(change)
+	}
+	if !x.isSickness() { // its suspects are those of the crash, and others work with them
+		return x.last.Running != 0 && sc.fellSickInRollout(x.last)
+	}
+	return sc.fellSickInRollout(x.first) || f.suspected
+}
+
+func (sc *scope) fellSickInRollout(p *process) bool {
+	onset := p.firstSickReport()
+	return onset != nil && onset.Revision > sc.rollout.Revision
+}
+
+// leavesSickMachine reports whether the crashes of a failure are older than the rollout, and the instance is now only
+// sick, with keys that work for another one.
+func (sc *scope) leavesSickMachine(x *failure) bool {
+	s := x.instance.service
+	if x.last.end.isCrash() || !x.last.isUncured() || !sc.past.covers(s.layers, s.working, x.latest) {
+		return false
+	}
+	for p := x.first; p != x.last; p = p.next {
+		// The store notices a kill only later, so the start of the next process may tell more.
+		if p.end.isCrash() && p.hasEndedSince(sc.rollout.Revision) && p.next.entry.CreateRevision > sc.rollout.Revision {
+			return false
+		}
+	}
+	return true
 }
 
 // concerns reports whether the rollout is about keys under some prefixes.
