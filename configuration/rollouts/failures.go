@@ -199,7 +199,8 @@ func (f *Fleet) wasCorrected(x *failure, p *process, keys version) bool {
 
 // hasRecovered reports whether a later process has come further than those of a failure.
 func (f *Fleet) hasRecovered(x *failure, p *process) bool {
-	return p.Running != 0 && (!x.late || p.livedUntilMs(f.nowMs)-p.startMs >= x.probation().Milliseconds())
+	mayBeLate := x.late || x.last.mayHaveSkippedTrying()
+	return p.Running != 0 && (!mayBeLate || p.livedUntilMs(f.nowMs)-p.startMs >= x.probation().Milliseconds())
 }
 
 // isOver reports whether a failure, which may be nil, is a matter of the past.

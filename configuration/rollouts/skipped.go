@@ -6,7 +6,7 @@ import "github.com/fencekv/fencekv/httpapi/wire"
 // and had not answered it, counts as if it had been trying that write. Its crash would otherwise count against the
 // good keys, and the loop that follows would have no suspect. x is the last failure of its instance, and may be nil.
 func (f *Fleet) addSkippedTrying(x *failure, p *process) {
-	if !p.end.isCrash() || !canSkipTrying(&p.last.ConsumerReport) || len(p.Held) > 0 {
+	if !p.mayHaveSkippedTrying() || len(p.Held) > 0 {
 		return
 	}
 	w := f.past.firstWriteAfter(p.layers, p.Revision)
@@ -21,6 +21,11 @@ func (f *Fleet) addSkippedTrying(x *failure, p *process) {
 		return // it would have crashed anyway, and the write may be the correction
 	}
 	p.State, p.Reason, p.Revision, p.seenMs = wire.ConsumerTrying, "", w.revision, max(p.seenMs, w.wallMs)
+}
+
+// mayHaveSkippedTrying reports whether it has crashed after a report of health, so that its keys are only a guess.
+func (p *process) mayHaveSkippedTrying() bool {
+	return p.end.isCrash() && canSkipTrying(&p.last.ConsumerReport)
 }
 
 // canSkipTrying is the part of MaySkipTrying that depends only on the last report.
