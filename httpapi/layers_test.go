@@ -291,14 +291,24 @@ func TestWhoSkipsTrying(t *testing.T) {
 		"a rollout inside":         {healthy, rollOut("app/web/db/", wire.PhaseRolling), false},
 		"a first part":             {healthy, func(s layerSite) { s.commit("base/pool=2", "Change-Id: a") }, false},
 		"a part that deletes":      {healthy, func(s layerSite) { s.commit("-base/pool", "Change-Id: a") }, false},
-		"no report":                {wire.ConsumerReport{}, put, false},
-		"a refusal":                {wire.ConsumerReport{State: wire.ConsumerRefused}, put, false},
-		"a health check":           {wire.ConsumerReport{State: wire.ConsumerHealthy, HasCheck: true}, put, false},
+		"a change that was held":   {wire.ConsumerReport{State: wire.ConsumerHealthy, Held: []uint64{1}}, put, false},
+		"another store's report":   {wire.ConsumerReport{State: wire.ConsumerHealthy, Revision: 1 << 40}, put, false},
+		"a restore": {healthy, func(s layerSite) {
+			before := s.config(asOther).Revision
+			s.do("POST", "/v1/restore", s.do("GET", "/v1/backup", "").body).is(200, wire.Applied)
+			s.report("other", wire.ConsumerReport{State: wire.ConsumerHealthy, Revision: before})
+		}, false},
+		"no report":      {wire.ConsumerReport{}, put, false},
+		"a refusal":      {wire.ConsumerReport{State: wire.ConsumerRefused}, put, false},
+		"a health check": {wire.ConsumerReport{State: wire.ConsumerHealthy, HasCheck: true}, put, false},
 	} {
 		withLayers(t, func(t *testing.T, s layerSite) {
+			s.report("older", healthy)
+			equal(t, "beside nodes that can't make up for it", false, s.config("&consumer="+webReports+"older").SkipTrying)
+			s.node.do(t, &fsm.Raise{Level: fsm.Level7})
 			s.commit("base/earlier=1", "Change-Id: earlier")
 			c.said.Prefixes, c.said.Stages = []string{"app/base/", "app/web/"}, true
-			c.said.Revision = s.config(asOther).Revision
+			c.said.Revision += s.config(asOther).Revision
 			if c.said.State != "" {
 				s.report("other", c.said)
 			}

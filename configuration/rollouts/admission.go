@@ -87,20 +87,6 @@ func StandingOf(s *fsm.State, layer, consumer string) (standing Standing) {
 	return standing
 }
 
-// MaySkipTrying reports whether a consumer whose layers are in no rollout can use new keys without reporting that first.
-// newestPart is the revision of their last write that is a part of a change. Its rollout begins only with the last part.
-//
-// With a health check, "trying" lasts until the first pass, and the rule of canaries needs it. After a refusal, it tells
-// a crash with the new keys from the old failure.
-func MaySkipTrying(s *fsm.State, consumer string, newestPart uint64) bool {
-	e := liveEntry(s, consumer)
-	if e == nil {
-		return false
-	}
-	r, ok := readReport(s, e)
-	return ok && canSkipTrying(&r.ConsumerReport) && r.Revision >= newestPart
-}
-
 // liveEntry returns nil unless the key exists.
 func liveEntry(s *fsm.State, key string) *fsm.Entry {
 	if e := s.Entry(key); e != nil && !e.Now.Deleted {

@@ -199,7 +199,7 @@ func (f *Fleet) wasCorrected(x *failure, p *process, keys version) bool {
 
 // hasRecovered reports whether a later process has come further than those of a failure.
 func (f *Fleet) hasRecovered(x *failure, p *process) bool {
-	mayBeLate := x.late || x.last.mayHaveSkippedTrying()
+	mayBeLate := x.late || f.mayHaveSkippedTrying(x.last)
 	return p.Running != 0 && (!mayBeLate || p.livedUntilMs(f.nowMs)-p.startMs >= x.probation().Milliseconds())
 }
 

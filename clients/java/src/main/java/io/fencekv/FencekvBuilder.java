@@ -25,7 +25,7 @@ public final class FencekvBuilder {
 
   FencekvBuilder() {}
 
-  /** Applies the variables of docs/setup/install.md#connect-to-a-cluster, such as {@code System.getenv()}. */
+  /** Applies the variables of docs/setup/install.md, such as {@code System.getenv()}. */
   public FencekvBuilder environment(Map<String, String> variables) {
     Function<String, Optional<String>> read =
         name -> Optional.ofNullable(variables.get("FENCEKV_" + name)).filter(v -> !v.isBlank());
