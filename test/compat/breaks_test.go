@@ -214,6 +214,12 @@ var privateEdits = []edit{
 	{"console/console.go", "javascript.Source", "javascript.Source()"},
 	{"test/clients/contract/clients_test.go", "javascript.Source", "javascript.Source()"},
 	{"test/clients/javascript_test.go", "javascript.Source", "javascript.Source()"},
+	// The Go client's tests run in this build's tree, in which their helpers have moved.
+	{"client/main_test.go", "internal/ops/local", "internal/local"},
+	{"client/site_test.go", "internal/ops/authority", "cmd/fencekv/authority"},
+	{"client/tls_test.go", "internal/ops/authority", "cmd/fencekv/authority"},
+	{"client/test/lategrant_test.go", "internal/server", "httpapi/server"},
+	{"client/test/listforms_test.go", "internal/server", "httpapi/server"},
 	// Programs must accept the fields and values that a release adds. Its own tests don't.
 	{"test/kit/apicheck/check.go", "if Exempt(r.Method) {", "if true {"},
 	{"test/kit/harness/client.go", "d.DisallowUnknownFields()", ""},

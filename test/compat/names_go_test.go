@@ -17,8 +17,8 @@ const (
 	newVersion = "./client.Version: value changed" // as it must in each release
 )
 
-// inGoAPI matches apidiff's lines about client, its packages and httpapi/wire.
-var inGoAPI = regexp.MustCompile(`^(\./|package ` + module + `/)(client|httpapi/wire)[/.:]`)
+// inGoAPI matches apidiff's lines about client, its packages, httpapi/wire and its link.
+var inGoAPI = regexp.MustCompile(`^(\./|package ` + module + `/)(client[/.:]|httpapi/wire(/link)?[.:])`)
 
 // compareGoAPI returns the changes after which a program may not compile.
 func compareGoAPI(t *testing.T, released, today build) (changes []string) {

@@ -22,7 +22,11 @@ import (
 func listSourceNames(t *testing.T, b build) names {
 	found := names{}
 	variable, exit := regexp.MustCompile(`^(FENCEKV|MYSQL)_[A-Z_]*[A-Z]$`), regexp.MustCompile(`^[Ee]xit[A-Z]`)
-	inspect(t, b, []string{"client", "cmd", "httpapi", "internal"}, func(node ast.Node) {
+	dirs := []string{"client", "cmd", "httpapi", "internal"}
+	if exists(filepath.Join(b.source, "configuration")) { // in 0.11.0, those packages are in internal
+		dirs = append(dirs, "configuration")
+	}
+	inspect(t, b, dirs, func(node ast.Node) {
 		if text := stringOf(node); variable.MatchString(text) {
 			found.add("variable", text)
 		}

@@ -28,14 +28,20 @@ func mayImport(user, used string) bool {
 	switch {
 	case isIn(user, "configuration") && used == "httpapi/wire", user == "httpapi/console" && used == "clients/javascript":
 		return true
+	case isIn(used, "client/clienttest", "httpapi/wire/lossy"): // only for tests
+		return isIn(user, "test", "client/clienttest")
+	case isIn(user, "examples"):
+		return isIn(used, "client", "httpapi/wire")
 	case isIn(user, "client/internal"):
 		return isIn(used, "client/internal", "httpapi/wire", "internal")
-	case isIn(user, "client", "examples") && user != "client/clienttest": // programs must not link a node
-		return isIn(used, "client", "httpapi/wire", "internal") && used != "client/clienttest"
+	case isIn(user, "client") && user != "client/clienttest": // programs must not link a node
+		return isIn(used, "client", "httpapi/wire", "internal")
 	case isIn(user, "httpapi/wire"):
 		return isIn(used, "httpapi/wire", "internal")
 	case isIn(user, "cluster/storage", "cluster/transport"):
 		return isIn(used, "internal")
+	case isIn(user, "fsm"): // other plumbing has clocks, randomness or files
+		return isIn(used, "fsm", "internal/state", "internal/text/document")
 	}
 	return layerOf(used) >= layerOf(user)
 }
@@ -108,6 +114,9 @@ func importsRule() rule {
 			"client/b.go":               `import _ "github.com/fencekv/fencekv/httpapi"`,
 			"client/c.go":               `import _ "github.com/fencekv/fencekv/client/clienttest"`,
 			"client/internal/ways/a.go": `import _ "github.com/fencekv/fencekv/client"`,
+			"cmd/a/a.go":                `import _ "github.com/fencekv/fencekv/httpapi/wire/lossy"`,
+			"examples/a/a.go":           `import _ "github.com/fencekv/fencekv/internal/version"`,
+			"fsm/b.go":                  `import _ "github.com/fencekv/fencekv/internal/sys/randomid"`,
 			"common/a.go":               ``,
 		},
 		good: map[string]string{

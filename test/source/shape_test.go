@@ -32,7 +32,7 @@ func commentsRule() rule {
 	known := map[string]bool{"Error": true, "Unwrap": true, "String": true}
 	check := func(t tree) (found []string) {
 		for _, f := range t.files {
-			if f.test() || f.syntax.Name.Name == "main" || strings.HasPrefix(f.path, "cmd/") { // nobody can import them
+			if f.test() || f.syntax.Name.Name == "main" || strings.HasPrefix(f.path, "cmd/fencekv/internal/") { // nobody can import them
 				continue
 			}
 			missing := func(node ast.Node, name string) {
