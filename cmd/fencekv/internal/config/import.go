@@ -30,10 +30,9 @@ func ImportCommand(a *cli.App) *cobra.Command {
 		Long: `Load the values of a file or directory under a prefix. It reads the same formats
 as apply, and takes the lock of the prefix, or uses the token you give.
 
-Each value is a write of its own, so readers can see a part of them. Only those
-under a tree schema are checked and written together. A value that the store
-refuses is reported with its line, and the others are still written. The exit
-code is then that of the last refusal.
+A value that the store refuses is reported with its line, and the others are
+still written. The exit code is then that of the last refusal. Readers can see a
+part of the values, except of those that a tree schema accepts together.
 
 Keys that already have their value are left alone, so you can run it again. To
 change keys together, or to delete those that are not in the file, use apply.`,
