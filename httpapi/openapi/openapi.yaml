@@ -4443,7 +4443,7 @@ components:
         lagging: {type: integer, format: int64, description: Of those that are trying or waiting.}
         restarted: {type: integer, format: int64, description: Of those that are lost.}
         unrelated: {type: integer, format: int64, description: Of those that have refused or are lost.}
-        untouched: {type: integer, format: int64, description: Those that are trying other keys than the unfinished rollout has changed.}
+        untouched: {type: integer, format: int64, description: Those that are or may be trying other keys than the unfinished rollout has changed.}
 
     Timeline:
       description: A page of the history of a resource.

@@ -128,7 +128,7 @@ type ConsumerCounts struct {
 
 	Restarted int64 `json:"restarted,omitempty"` // of those that are lost
 	Unrelated int64 `json:"unrelated,omitempty"` // of those that have refused or are lost
-	Untouched int64 `json:"untouched,omitempty"` // of those that are trying: the unfinished rollout has changed none of their keys
+	Untouched int64 `json:"untouched,omitempty"` // of those that are trying or waiting: the unfinished rollout has changed none of their keys
 }
 
 // Cases of Untested.
