@@ -70,6 +70,14 @@ func (s *configService) put(key, value string) (revision uint64) {
 	return harness.Decode[wire.Written](s.t, s.node.Put(s.t, s.root+key, value, nil)).Revision
 }
 
+// putAsPart writes the first part of a large change. Consumers then report "trying" first, as in a rollout.
+func putAsPart(t *testing.T, node *harness.Node, prefix, name, value string) (revision uint64) {
+	t.Helper()
+	txn := fmt.Sprintf(`{"resource":%q,"ops":[{"op":"put","key":%q,"value":%q}]}`, prefix, prefix+name, value)
+	header := harness.Header{wire.HeaderChangeID: "large", "Content-Type": wire.TypeJSON}
+	return harness.Decode[wire.Committed](t, node.Send(t, "POST", wire.RouteTxn, header, txn)).Revision
+}
+
 // rollOut begins to set web/mode, with one canary.
 func (s *configService) rollOut(mode string, flags ...string) func(code int, text string) {
 	return s.run("mode: "+mode, append([]string{"apply", "-", s.root + "web/", "--rollout", "--stages", "1", "--bake", "0s"}, flags...)...)

@@ -61,7 +61,7 @@ func followsChanges(s *configService) {
 		s.t.Errorf("it has tried %+v, want revision %d", r.Tried, first.Revision)
 	}
 
-	bad := s.put("web/mode", "hunter2")
+	bad := putAsPart(s.t, s.node, s.root+"web/", "mode", "hunter2")
 	s.expect(p, "check", "hunter2")
 	s.awaitReport(p, wire.ConsumerTrying, bad)
 	p.says(s.t, "hunter2 is no mode")

@@ -29,7 +29,7 @@ func endJava(t *testing.T) {
 			}
 			harness.Await(t, "both consumers are healthy", func() bool { return status().Counts.Healthy == 2 })
 			if ending == "signal-while-trying" {
-				node.Send(t, "PUT", wire.RouteKV+"/"+ending+"/b", nil, nil)
+				putAsPart(t, node, ending+"/", "b", "")
 				harness.Await(t, "both try the change", func() bool { return status().Counts.Trying == 2 })
 			}
 			orderly := 0
