@@ -48,6 +48,7 @@ func TestTemplateFunctions(t *testing.T) {
 		limits + `[{{$l.none}}{{print $l.none}}{{printf "%s" $l.none}}{{html $l.none}}]`:                "[]",
 		limits + `{{define "x"}}[{{.none}}]{{end}}{{template "x" $l}}`:                                  "[]",
 		`{{range json "[null]"}}{{if .}}{{else}}{{with 1}}[{{json "null"}}]{{end}}{{end}}{{end}}`:       "[]",
+		limits + `{{print $l.rps (json "0.0") $l.rps}}`:                                                 "1000.0100",
 		limits + `{{$l.none | default 1}} {{$l.off | default 1}} {{$l.rps | quote}}`:                    `1 false "100"`,
 		`{{keyOrDefault "db/secret" "a"}} {{keyOrDefault "no" 5}} {{keyOrDefault "db/host" "c"}}`:       "a 5 h",
 		`[{{keyOr "db/secret" "a"}}] {{keyOr "no" "b"}} {{keyExists "db/secret"}} {{keyExists "n"}}`:    "[] b true false",

@@ -28,8 +28,8 @@ func textFunctions() template.FuncMap {
 	patterns := patternCache{}
 	return template.FuncMap{
 		// The built-in functions of these names write a null as "<nil>" or "<no value>".
-		"print": withoutNulls(fmt.Sprint), "println": withoutNulls(fmt.Sprintln),
-		"html": withoutNulls(template.HTMLEscaper), "js": withoutNulls(template.JSEscaper), "urlquery": withoutNulls(template.URLQueryEscaper),
+		"print": printer(fmt.Sprint), "println": printer(fmt.Sprintln),
+		"html": printer(template.HTMLEscaper), "js": printer(template.JSEscaper), "urlquery": printer(template.URLQueryEscaper),
 		"printf": printf,
 
 		"default":    orDefault,
@@ -71,13 +71,20 @@ func textOf(v any) string {
 	return fmt.Sprint(v)
 }
 
-func withoutNulls(format func(...any) string) func(...any) string {
-	return func(args ...any) string { return format(emptyNulls(args)...) }
+// printer gives format the numbers of JSON as text, because it would put a space between two numbers.
+func printer(format func(...any) string) func(...any) string {
+	return func(args ...any) string { return format(printable[string](args)...) }
 }
 
-func emptyNulls(args []any) []any {
+// printable replaces each null with an empty text, and each number of JSON with its spelling as an N.
+func printable[N ~string](args []any) []any {
 	for i, arg := range args {
-		args[i] = orDefault("", arg)
+		switch arg.(type) {
+		case nil:
+			args[i] = ""
+		case json.Number, wholeNumber, spelledZero:
+			args[i] = N(textOf(arg))
+		}
 	}
 	return args
 }
@@ -86,13 +93,7 @@ func printf(format string, args ...any) (string, error) {
 	if err := checkFormat(format, args); err != nil {
 		return "", err
 	}
-	for i, arg := range emptyNulls(args) {
-		switch arg.(type) {
-		case json.Number, wholeNumber, spelledZero:
-			args[i] = formattedNumber(textOf(arg))
-		}
-	}
-	return fmt.Sprintf(format, args...), nil
+	return fmt.Sprintf(format, printable[formattedNumber](args)...), nil
 }
 
 // formattedNumber is a number from JSON. It keeps its spelling, except with the verbs for numbers.
