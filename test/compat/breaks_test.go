@@ -41,7 +41,7 @@ var breaks = []intendedBreak{
 		edits: []edit{{"docs/ten-minutes/curl.md", `,"oldest":1}`, "}"}},
 	},
 	{
-		changelog: "Used a deprecated Go name, `tree.LoadExact` or `tree.WriteTyped`",
+		changelog: "Used a deprecated Go name, `wire.Rollout.OlderNodes`, `tree.LoadExact` or `tree.WriteTyped`",
 		names: slices.Concat(
 			removedFrom("client", "(?Client).Request", "Call.Identified", "Call.Once", "Call.Open", "ExternallyFencedError",
 				"LockOptions.Adopt", "Op.As", "Retry", "*Error.Count", "*Error.Fingerprint", "*Error.Remaining"),
@@ -163,6 +163,7 @@ var breaks = []intendedBreak{
 		changelog: "Set `StrictCache` or `Convert` in Go's `ConfigOptions`",
 		names:     removedFrom("client", "ConfigOptions*.Convert", "ConfigOptions*.StrictCache"),
 		edits: []edit{
+			{"test/clients/config_programs_test.go", ` StrictCache: os.Getenv("STRICT") != "",`, ""},
 			{"client/test/convert_test.go", " Convert: convert,", ""},
 			{"client/test/convert_test.go", " Convert: true,", ""},
 			{"client/test/liveconfig_test.go", "\t\tsetMode(t, c, \"42\")\n\t\tcheckMode(t, config.Load(), \"swordfish\", \"cannot unmarshal number\")\n", ""},
@@ -227,7 +228,6 @@ var privateEdits = []edit{
 	{"test/system/howto_test.go", "stage 1 of 3: one instance of each service\n1 of 1 admitted consumer healthy, 1 held back, baking for 1s\nwith", "…\nwith"},
 	{"test/system/company_test.go", "stage 1 of … (each)", "stage 1 of …"},
 	{"clients/python/tests/test_health_effects.py", "def test_forks_after_a_check_warn_once", "def forks_after_a_check_warn_once"},
-	{"test/clients/config_programs_test.go", ` StrictCache: os.Getenv("STRICT") != "",`, ""}, // so that the package compiles
 }
 
 // If this fails, users upgrade without learning that their programs will break.
