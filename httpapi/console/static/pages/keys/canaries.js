@@ -1,14 +1,15 @@
-// Says which consumers try a change first, how they fare, and who waits for them.
+// Says which consumers try a change first, how they fare, who waits for them, and the ways out.
 
 import { h } from "../../lib/dom.js";
 import { count, plural, shellCommand } from "../../lib/format.js";
-import { hiddenReason } from "./causes.js";
+import { folderLink, hiddenReason, missingWriteRight, undoButtons } from "./causes.js";
 
 /**
  * @typedef {{name: string, state: string, failing?: boolean, failure?: string, waiting: number,
  *   prefix?: string, revision?: number, restored?: boolean}} Canary
  * @typedef {{consumers: number, name: string, checkFailure: string, hiddenIn?: string}} Checks
- * @typedef {{canaries?: Canary[], failingChecks?: Checks}} Trials
+ * @typedef {{undo?: object[], rollout?: object}} Cause
+ * @typedef {{canaries?: Canary[], failingChecks?: Checks, causes?: Cause[]}} Trials
  */
 
 /**
@@ -19,13 +20,14 @@ export function hasFailingTrial({ canaries = [], failingChecks }) {
   return Boolean(failingChecks) || canaries.some(({ failing }) => failing);
 }
 
-/** @param {Trials} status */
-export function trialsText({ canaries = [], failingChecks }) {
+/** @param {any} context @param {Trials} status @param {() => unknown} refresh */
+export function trialsText(context, { canaries = [], failingChecks, causes = [] }, refresh) {
   const isNamed = canaries.some(({ name, failing }) => failing && name === failingChecks?.name);
   return [
     failingChecks && !isNamed && checksText(failingChecks),
     canaries.map(canaryText),
     failingChecks && hiddenReason(failingChecks),
+    undoAdvice(context, canaries, causes, refresh),
     forcingAdvice(canaries),
   ];
 }
@@ -49,6 +51,31 @@ function canaryText({ name, state, failing, failure, waiting, restored }) {
   ];
 }
 
+/**
+ * Leads back from failing canaries, as `rollout status` does. Until the node has looked for a
+ * cause, the suspect is the newest write.
+ * @param {any} context @param {Canary[]} canaries @param {Cause[]} causes
+ * @param {() => unknown} refresh
+ */
+function undoAdvice(context, canaries, causes, refresh) {
+  if (causes.some(({ undo, rollout }) => undo?.length || rollout)) return []; // it has a button
+  const failed = canaries.filter(({ failing, prefix }) => failing && prefix);
+  const byWrite = new Map(failed.map((canary) => [`${canary.revision} ${canary.prefix}`, canary]));
+  return [...byWrite.values()].map(({ state, prefix, revision, restored }) => {
+    const isUnclear = causes.length > 0 || state === "refused";
+    if (isUnclear || restored) { // no rollback undoes a restore
+      return h("p", "To find a change to undo, look at the changes of ",
+        folderLink(context.rights, prefix), ".");
+    }
+    const undo = [{ prefix, only: [revision] }];
+    return [
+      h("p", { class: "row" }, "If the newest write is bad, take it back.",
+        undoButtons(context, { undo }, refresh)),
+      missingWriteRight(context.rights, undo),
+    ];
+  });
+}
+
 // Several services can wait for one write, and then one command is enough.
 /** @param {Canary[]} canaries */
 function forcingAdvice(canaries) {
@@ -56,6 +83,7 @@ function forcingAdvice(canaries) {
   const commands = canaries.filter(({ failing }) => failing).map(({ prefix, revision }) =>
     (prefix ? shellCommand(`${accept} --revision ${revision}`, prefix) : accept));
   return [...new Set(commands)].map((command) => h("p",
-    "If the values are good and only that instance is broken, give them to all with ",
+    h("strong", "Accepting gives all consumers the values with which the canary fails."),
+    " If you are sure that only that instance is broken, run ",
     h("code", command), command === accept && ", for a folder that you may not read", "."));
 }

@@ -63,7 +63,6 @@ export function hiddenReason({ hiddenIn }) {
 }
 
 export function causeDetails({ rights }, { found, hidden, suspects = [], undo = [], noUndo }) {
-  const denied = undo.find(({ prefix }) => !rights.can("write", prefix));
   return [
     suspects.map((change) => h("div",
       h("p", found ? "Caused by this change of " : "Possibly caused by this change of ",
@@ -71,8 +70,13 @@ export function causeDetails({ rights }, { found, hidden, suspects = [], undo = 
       byline(change))),
     noUndo && h("p", `No undo is advised, because ${PLAIN_REASONS.get(noUndo) ?? noUndo}.`),
     hidden && h("p", "To see all suspects, you need the right “read” on those prefixes."),
-    denied && h("p", `To undo it, you need the right “write” on ${denied.prefix}.`),
+    missingWriteRight(rights, undo),
   ];
+}
+
+export function missingWriteRight(rights, undo) {
+  const denied = undo.find(({ prefix }) => !rights.can("write", prefix));
+  return denied && h("p", `To undo it, you need the right “write” on ${denied.prefix}.`);
 }
 
 export function undoButtons(context, { undo = [] }, refresh) {

@@ -87,8 +87,7 @@ export function offerTreeRollback(context, prefix, to, wholeLast = false) {
 export function offerTreeUndo(context, prefix, only) {
   return offerPlan(context, prefix, { only }, {
     explain: async ({ keys }) => [
-      h("p", { class: "notice" },
-        "It undoes only the change that caused the failure. All other changes stay."),
+      h("p", { class: "notice" }, "It undoes only the suspected change. All other changes stay."),
       await planDiff(context.client, prefix, keys),
     ],
   });

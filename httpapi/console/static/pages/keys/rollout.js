@@ -77,7 +77,7 @@ export class Rollout {
         isUnfinished(rollout) && rollout.stage && stageLine(rollout.stage),
         causes.map((cause) => this.#cause(inLightOf(status, cause), overlapping)),
         status.canaries && h("div", { class: hasFailingTrial(status) ? "notice warn" : "notice" },
-          trialsText({ canaries: status.canaries })),
+          trialsText(this.#context, { canaries: status.canaries, causes }, this.#refresh)),
         overlapping.map((other) => this.#otherRollout(other)),
         stuck &&
           h("div", { class: state === "continued" ? "notice" : "notice danger" },

@@ -40,6 +40,7 @@ export function treeFindings(context, { rollouts, trees, causes = [] }) {
 
 function causeFinding(context, cause, statusOf) {
   const { prefix, first, suspects, noUndo, rollout } = cause;
+  const canaries = statusOf(prefix).canaries?.filter(({ failing }) => failing);
   return {
     id: `cause ${prefix} ${suspects?.[0].revision ?? noUndo}`,
     tone: "danger",
@@ -50,7 +51,7 @@ function causeFinding(context, cause, statusOf) {
       first.reason && h("pre", `${first.name}: ${first.reason}`),
       hiddenReason(first),
       causeDetails(context, cause),
-      trialsText({ canaries: statusOf(prefix).canaries?.filter(({ failing }) => failing) }),
+      trialsText(context, { canaries, causes: [cause] }, context.refresh),
       rollout && h("p",
         whyStuck({ rollout: statusOf(rollout.prefix).rollout ?? rollout, counts: {} }) ||
         "The pipeline is about to undo it."),
@@ -87,7 +88,7 @@ function treeFinding(context, status) {
     title,
     link: href("keys", { key: prefix }),
     details: () => [
-      trialsText(status),
+      trialsText(context, status, context.refresh),
       h("p", whyStuck(status)),
       wayOn(status),
       label === "Dropped" ? h("p", DROPPED) : changeSummary(status),
