@@ -9,7 +9,7 @@ import { isOrderlyExit } from "./exit.js";
 import { healthOptionsOf } from "./healthcheck.js";
 import { valuesOfDocument } from "./mask.js";
 import { identityOf, Offers } from "./offers.js";
-import { FAILED, STOPPED, reasonFor } from "./report.js";
+import { CheckReturnedFalse, FAILED, STOPPED, reasonFor } from "./report.js";
 import { process } from "./runtime.js";
 import { backoff, onAbort, sleep, until } from "./time.js";
 import { EAGER } from "./traffic.js";
@@ -188,7 +188,7 @@ export class Config {
     this.#reporter.mask?.add(valuesOfDocument(document));
     const result = await check?.(document);
     this.#closed.signal.throwIfAborted();
-    if (result === false) throw new Error("check has returned false");
+    if (result === false) throw new CheckReturnedFalse();
     const value = result === true ? document : result ?? document;
     return { identity, value };
   }

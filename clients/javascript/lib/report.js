@@ -136,6 +136,13 @@ export function warnOfUnseen(onError) {
   };
 }
 
+// Refuses a document for a check that has thrown nothing itself.
+export class CheckReturnedFalse extends Error {
+  constructor() {
+    super("check has returned false");
+  }
+}
+
 /**
  * Describes a refusal without the error's message, which may quote a secret. It names the fields
  * that an error of zod, or one like it, complains about.
@@ -143,6 +150,7 @@ export function warnOfUnseen(onError) {
  * @param {() => Promise<string[]>} listKeys returns the document's keys, such as db/port
  */
 export async function reasonFor(error, listKeys = async () => []) {
+  if (error instanceof CheckReturnedFalse) return `the program's ${error.message}`;
   const paths = (Array.isArray(error?.issues) ? error.issues : [])
     .filter((issue) => Array.isArray(issue?.path) && issue.path.length > 0)
     .map(({ path }) => path.map((part) => String(part?.key ?? part)));

@@ -29,6 +29,14 @@ class Config(Story):
         self.assertEqual(self.requests(""), [])
         self.assertRaises(ValueError, self.kv.config, self.layer, check=lambda d: d["n"] > 1)
 
+    def test_report_says_that_check_returned_false(self):
+        errors = queue.SimpleQueue()
+        with self.kv.config(self.layer, check=lambda d: d["n"] < 2, on_error=errors.put):
+            self.other.put(self.layer + "n", "2")
+            self.assertIsInstance(errors.get(timeout=PATIENCE), ValueError)
+            wait_for(lambda: self.reports()[0]["state"] == "refused")
+            self.assertEqual(self.reports()[0]["reason"], "the program's check has returned False")
+
     def test_on_change_refuses_and_closes(self):
         errors = queue.SimpleQueue()
 

@@ -18,6 +18,20 @@ export default {
     await assert.rejects(kv.config(`${key}/`, { signal: stop.signal }), /enough/);
   },
 
+  async "a report says that check has returned false"({ signal }) {
+    const { kv, key } = await setUp();
+    await other.put(`${key}/n`, "1");
+    const config = await kv.config(`${key}/`, { check: ({ n }) => n < 2, onError() {}, signal });
+    await other.put(`${key}/n`, "2");
+    let reason;
+    await until(async () => {
+      const { keys } = await other.list({ prefix: `rollouts/${key}/@consumers/`, values: true });
+      return (reason = JSON.parse(keys[0]?.value ?? "{}").reason);
+    });
+    assert.equal(reason, "the program's check has returned false");
+    await config.close();
+  },
+
   async "onChange refuses a value, and closes its config"({ signal }) {
     const { kv, key } = await setUp();
     const seen = [];

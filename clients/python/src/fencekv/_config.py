@@ -20,7 +20,7 @@ from ._check_retries import CheckRetries
 from ._errors import Error
 from ._failure import Failure
 from ._offers import Offer, Offers, digest_of
-from ._report import FAILED, STOPPED, Reporter, reason_for
+from ._report import FAILED, STOPPED, CheckReturnedFalse, Reporter, reason_for
 
 _T = TypeVar("_T")
 
@@ -325,7 +325,7 @@ class _Follower:
         if self._closed:
             raise _cancel.Cancelled
         if checked is False:
-            raise ValueError("check has returned False")
+            raise CheckReturnedFalse("check has returned False")
         return document if checked is None or checked is True else checked
 
     def _use(self, value: object, digest: str) -> None:

@@ -111,11 +111,17 @@ class Reporter:
             self._registration.leave(self._farewell)
 
 
+class CheckReturnedFalse(ValueError):
+    """Refuses a document for a check that has raised nothing itself."""
+
+
 def reason_for(error: BaseException, list_keys: Callable[[], Iterable[str]] = list) -> str:
     """Describe a refusal without the exception's text, which may quote a secret.
 
     list_keys returns the names of the document's keys, such as db/port.
     """
+    if isinstance(error, CheckReturnedFalse):
+        return "the program's check has returned False"
     paths = _failed_paths(error)
     keys = [key + "/" for key in list_keys()] if any(len(path) > 1 for path in paths) else []
     fields = list(dict.fromkeys(_field_name(path, keys) for path in paths[:_MAX_FIELDS]))
