@@ -183,7 +183,11 @@ func (r *importRun) report() (err error) {
 	if r.app.Flags.Output == cli.AsJSON {
 		err = r.app.ShowAs(r, nil)
 	} else {
-		_, err = fmt.Fprintf(r.app.Stdout, "%d written, %d refused, the others are there already\n", r.Written, r.Refused)
+		summary := fmt.Sprintf("%d written, %d refused", r.Written, r.Refused)
+		if len(r.plan.Want.Tree) > len(r.plan.Changes) {
+			summary += ", the others are there already"
+		}
+		_, err = fmt.Fprintln(r.app.Stdout, summary)
 	}
 	if err == nil && r.Refused > 0 {
 		return r.exit
