@@ -17,6 +17,7 @@ import (
 
 	"github.com/fencekv/fencekv/cmd/fencekv/survey"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
 // Bundle has what somebody else needs to understand a problem of a cluster.
@@ -30,7 +31,7 @@ type Bundle struct {
 
 // Collect makes a bundle of whatever the nodes answer.
 func Collect(ctx context.Context, nodes []*survey.Node) (*Bundle, error) {
-	report := diagnose(probe(ctx, nodes), time.Now())
+	report := diagnose(probe(ctx, nodes), time.Now(), shell.Command)
 	encoded, err := json.Marshal(report)
 	if err != nil {
 		return nil, err

@@ -14,11 +14,6 @@ const (
 	inUse    = 7 * day
 )
 
-var renewalAdvice = map[string]string{
-	"secret":      "Make a new one with `fencekv access secret NAME FILE`. Revoke the old one when `fencekv access ls` shows no more use of it.",
-	"certificate": "Run `fencekv tls renew DIR`, or ask your own CA, and copy the files to the client.",
-}
-
 func checkCredentials(c *Check, f *facts) string {
 	if len(f.seen) == 0 {
 		return ""
@@ -33,7 +28,7 @@ func checkCredentials(c *Check, f *facts) string {
 		if !e.LastUsed.IsZero() {
 			used = fmt.Sprintf("It was used %s ago.", span(idle))
 		}
-		c.add(failIf(left < lastDays && idle < inUse), renewalAdvice[e.Kind], "A %s of %s %s. %s", e.Kind, e.Principal, when, used)
+		c.add(failIf(left < lastDays && idle < inUse), renewalAdvice(f, e), "A %s of %s %s. %s", e.Kind, e.Principal, when, used)
 		if e.Kind == "secret" {
 			f.needs(changeAccess, wholeStore)
 		}
@@ -42,4 +37,12 @@ func checkCredentials(c *Check, f *facts) string {
 		c.add(Warn, "", "%d more expire soon.", more)
 	}
 	return "No secret or client certificate expires within 14 days."
+}
+
+func renewalAdvice(f *facts, e wire.Expiry) string {
+	if e.Kind != "secret" {
+		return "Run `fencekv tls renew DIR`, or ask your own CA, and copy the files to the client."
+	}
+	return fmt.Sprintf("Make a new one with %s. Revoke the old one when %s shows no more use of it.",
+		f.Advise("fencekv access secret %s %s-new.secret", e.Principal, e.Principal), f.Advise("fencekv access ls"))
 }

@@ -81,15 +81,24 @@ type node struct {
 	unseen []wire.UnseenConsumer // that it has named
 }
 
+// CommandFormat builds a command like shell.Command. It may add the flags that reach the examined cluster.
+type CommandFormat func(format string, args ...any) string
+
 // facts are all that the checks see.
 type facts struct {
 	nodes  []node
 	strays []node // see survey.Node.Stray
 	seen   []node // those nodes with a Status that the check can use
 	now    time.Time
+	format CommandFormat
 
 	gaps       []gap // in the advice of the check, see needs
 	firewalled bool  // some voters that can't be asked must be running
+}
+
+// Advise returns a command that talks to the cluster, in backticks. Its arguments are quoted for a shell.
+func (f *facts) Advise(format string, args ...any) string {
+	return "`" + f.format(format, args...) + "`"
 }
 
 // asked returns the nodes and the stray addresses.
@@ -101,10 +110,10 @@ func (f *facts) commits() bool {
 }
 
 // Examine checks the nodes of a survey, and updates their status.
-func Examine(ctx context.Context, surveyed []*survey.Node) *Report {
+func Examine(ctx context.Context, surveyed []*survey.Node, format CommandFormat) *Report {
 	nodes := probe(ctx, surveyed)
 	survey.Each(surveyed, func(i int, _ *survey.Node) { nodes[i].readCallersView(ctx) })
-	return diagnose(nodes, time.Now())
+	return diagnose(nodes, time.Now(), format)
 }
 
 // probe collects the facts that the right metrics shows.
@@ -144,7 +153,7 @@ func readJSON(ctx context.Context, n *survey.Node, target string, v any) bool {
 	return err == nil && answer.Code == http.StatusOK && json.Unmarshal(answer.Body, v) == nil
 }
 
-func diagnose(asked []node, now time.Time) *Report {
+func diagnose(asked []node, now time.Time, format CommandFormat) *Report {
 	var nodes, strays []node
 	for _, n := range asked {
 		if n.Stray {
@@ -178,7 +187,7 @@ func diagnose(asked []node, now time.Time) *Report {
 		{"quotas", hasState, checkQuotas},
 		{"troubles", func(*wire.Status) bool { return true }, checkTroubles},
 	} {
-		f := &facts{nodes: nodes, strays: strays, now: now}
+		f := &facts{nodes: nodes, strays: strays, now: now, format: format}
 		var unseen []string
 		for _, n := range nodes {
 			if n.Status != nil && check.usable(n.Status) {

@@ -15,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/epoch"
 	"github.com/fencekv/fencekv/cmd/fencekv/survey"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/shell"
 	"github.com/fencekv/fencekv/internal/trouble"
 )
 
@@ -169,7 +170,7 @@ func TestChecks(t *testing.T) {
 			for i := range c.nodes {
 				c.change(&nodes[i])
 			}
-			report := diagnose(nodes, now)
+			report := diagnose(nodes, now, shell.Command)
 			text := report.String()
 			for _, want := range []string{string(c.want) + " " + c.check, c.says} {
 				if !strings.Contains(strings.Join(strings.Fields(text), " "), want) {
@@ -206,7 +207,7 @@ func TestSicknessIsNoRefusal(t *testing.T) {
 		nodes, labels := healthy(time.Now()), fmt.Sprintf(`{prefix="app/",state=%q}`, tc.state)
 		measures(`change_state{prefix="app/",state="refused"} 1`, fmt.Sprint("refusal_causes", labels, " ", tc.causes), "sickness_causes"+labels+" 1")(&nodes[0])
 		var c Check
-		checkChanges(&c, &facts{seen: nodes[:1]})
+		checkChanges(&c, &facts{seen: nodes[:1], format: shell.Command})
 		if diff := cmp.Diff(tc.want, c.Findings); diff != "" {
 			t.Errorf("%d causes that are %s (-want +got):\n%s", tc.causes, tc.state, diff)
 		}
@@ -220,12 +221,39 @@ func TestFailedCanaryIsNamed(t *testing.T) {
 		nodes := healthy(time.Now())
 		measures(fmt.Sprintf(`canary_waiting{prefix="app/",state=%q} 3`, state))(&nodes[0])
 		var c Check
-		checkChanges(&c, &facts{seen: nodes[:1]})
+		checkChanges(&c, &facts{seen: nodes[:1], format: shell.Command})
 		if diff := cmp.Diff(want, c.Findings); diff != "" {
 			t.Errorf("a canary that is %s (-want +got):\n%s", state, diff)
 		}
 		if fails := c.Result == Fail; fails != (state == "refused") {
 			t.Errorf("a canary that is %s gives %v", state, c.Result)
+		}
+	}
+}
+
+// If this fails, the person on call has to edit a command, or join its lines, before it runs.
+func TestAdviceRunsAsPrinted(t *testing.T) {
+	const status, calm = "fencekv rollout status 'my app/'", `change_state{prefix="my app/",state="refused"} 0`
+	long := strings.Repeat("folder/", 10)
+	for _, c := range []struct {
+		command string
+		change  func(*node)
+	}{
+		{status, measures(`refusal_causes{prefix="my app/",state="found"} 1`)},
+		{status, measures(`canary_waiting{prefix="my app/",state="refused"} 1`)},
+		{status, measures(calm, `change_state{prefix="my app/",state="stuck"} 1`)},
+		{status, measures(calm, `consumers{prefix="my app/",state="dropped"} 1`)},
+		{"fencekv rollout status " + long, measures(`change_state{prefix="` + long + `",state="refused"} 1`)},
+		{"fencekv locks revoke -- -job", measures(`job_problem{lock="-job",problem="overrun"} 1`)},
+		{"fencekv access secret web web-new.secret", expiring(wire.Expiry{})},
+	} {
+		now := time.Unix(18e8, 0)
+		nodes := healthy(now)
+		for i := range nodes {
+			c.change(&nodes[i])
+		}
+		if text := diagnose(nodes, now, shell.Command).String(); !strings.Contains(text, "`"+c.command+"`") || strings.Contains(text, "PREFIX") {
+			t.Errorf("want %q, and no placeholder, in\n%s", c.command, text)
 		}
 	}
 }
@@ -254,7 +282,7 @@ func TestStrayAddressIsNoNode(t *testing.T) {
 	nodes := append(healthy(now), node{Node: &survey.Node{Address: "https://new", Err: syscall.ECONNREFUSED, Stray: true}})
 	says := func(wants ...string) {
 		t.Helper()
-		text := diagnose(nodes, now).String()
+		text := diagnose(nodes, now, shell.Command).String()
 		for _, want := range wants {
 			if !strings.Contains(strings.Join(strings.Fields(text), " "), want) {
 				t.Errorf("no %q in\n%s", want, text)

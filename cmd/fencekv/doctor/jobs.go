@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/fencekv/fencekv/internal/state/jobs"
-	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
 // checkJobs only warns, because the cluster itself is not at risk. Like the alerts, it doesn't warn of a failed
@@ -23,16 +22,16 @@ func checkJobs(c *Check, f *facts) string {
 		f.needs(changeJob, lock)
 	}
 	for _, lock := range locksWith(jobs.ProblemOverdue) {
-		c.add(Warn, "Run `fencekv locks ls --jobs`. To repeat a run of --once-per, name it with --at. If a job is no longer scheduled, delete its record.", "The job %q is overdue.", lock)
+		c.add(Warn, "Run "+f.Advise("fencekv locks ls --jobs")+". To repeat a run of --once-per, name it with --at. If a job is no longer scheduled, delete its record.", "The job %q is overdue.", lock)
 		folder := folderOf(lock)
 		if !f.allows(listJobs, wholeStore) && folder != wholeStore {
-			c.advise("Without the read right on the whole store, run `" + shell.Command("fencekv locks ls %s --jobs", folder) + "`.")
+			c.advise("Without the read right on the whole store, run " + f.Advise("fencekv locks ls %s --jobs", folder) + ".")
 		}
 		f.needs(listJobs, folder)
 		f.needs(changeJob, lock)
 	}
 	for _, lock := range locksWith(jobs.ProblemOverrun) {
-		c.add(Warn, "If it hangs, run `fencekv locks revoke NAME`. Give the job a --max-runtime.", "The job %q has held its lock for too long.", lock)
+		c.add(Warn, "If it hangs, run "+f.Advise("fencekv locks revoke %s", lock)+". Give the job a --max-runtime.", "The job %q has held its lock for too long.", lock)
 		f.needs(revokeLock, lock)
 	}
 	if s["fencekv_jobs"] == nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/shell"
 	"github.com/fencekv/fencekv/internal/trouble"
 )
 
@@ -30,7 +31,7 @@ func TestQuorumOfFiles(t *testing.T) {
 		if c.down > 0 {
 			nodes[2].Err, nodes[2].Status, nodes[2].ready = syscall.ECONNREFUSED, nil, false
 		}
-		quorum := diagnose(nodes, now).Checks[0]
+		quorum := diagnose(nodes, now, shell.Command).Checks[0]
 		if quorum.Result != c.want || !strings.Contains(fmt.Sprint(quorum), c.says) {
 			t.Errorf("%d lost, %d down: got %+v, want %v with %q", c.lost, c.down, quorum, c.want, c.says)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
 // If this fails, the table shows a protection that a node lacks, or denies one that the node may have.
@@ -38,7 +39,7 @@ func TestProtections(t *testing.T) {
 	} {
 		nodes := healthy(now)
 		c.change(&nodes[0], nodes[0].Status)
-		_, table, _ := strings.Cut(diagnose(nodes, now).String(), "AUDIT\n")
+		_, table, _ := strings.Cut(diagnose(nodes, now, shell.Command).String(), "AUDIT\n")
 		row, _, _ := strings.Cut(table, "\n")
 		if got := strings.Join(strings.Fields(row), " "); got != "n1 "+c.want {
 			t.Errorf("got %q, want n1 %s", got, c.want)
@@ -53,7 +54,7 @@ func TestNotesChangeNoResult(t *testing.T) {
 	shared, own := wire.SettingProblem{Message: "a/ covers no key", Advice: "Wait."}, wire.SettingProblem{Message: "b\x1b[2J"}
 	nodes[0].Status.SettingProblems = []wire.SettingProblem{shared}
 	nodes[2].Status.SettingProblems = []wire.SettingProblem{own, shared}
-	report := diagnose(nodes, now)
+	report := diagnose(nodes, now, shell.Command)
 	if diff := cmp.Diff([]Note{{[]string{"n1", "n3"}, shared}, {[]string{"n3"}, own}}, report.Notes); diff != "" {
 		t.Error(diff)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/shell"
 	"github.com/fencekv/fencekv/internal/trouble"
 )
 
@@ -23,7 +24,7 @@ func adviceFor(change func(*node), grants ...fsm.Grant) string {
 		nodes[1].caller = &fsm.Principal{Grants: grants}
 	}
 	var all []string
-	for _, c := range diagnose(nodes, now).Checks {
+	for _, c := range diagnose(nodes, now, shell.Command).Checks {
 		all = slices.Concat(all, c.Advice)
 	}
 	return strings.Join(all, "\n")

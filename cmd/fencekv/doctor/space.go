@@ -32,7 +32,7 @@ func checkSize(c *Check, f *facts) string {
 	}
 	result := failIf(used > 0.95)
 	c.add(result, "", "%s", text)
-	for _, part := range partsOf(s.Counts, cmp.Or(s.Sizes, &wire.Sizes{})) {
+	for _, part := range partsOf(f, s.Counts, cmp.Or(s.Sizes, &wire.Sizes{})) {
 		c.add(result, "", part.finding, size(part.bytes))
 		if part.bytes < s.Counts.Bytes/5 { // too small to be worth the work
 			continue
@@ -47,24 +47,24 @@ func checkSize(c *Check, f *facts) string {
 }
 
 // partsOf returns the parts of a store that use space, the largest first.
-func partsOf(counts wire.Counts, sizes *wire.Sizes) []storePart {
+func partsOf(f *facts, counts wire.Counts, sizes *wire.Sizes) []storePart {
 	parts := []storePart{{
 		sizes.Keys, fmt.Sprintf("Keys: %d with %%s.", counts.Keys),
 		"Delete keys. Under a retention, that frees nothing until you shorten it.",
 		[]step{shrinkStore},
 	}, {
 		sizes.Retained, "Retained values: %s.",
-		"Run `fencekv policy ls`, and shorten the retention of a prefix with much history.",
+		"Run " + f.Advise("fencekv policy ls") + ", and shorten the retention of a prefix with much history.",
 		[]step{setRetention},
 	}, {
 		sizes.Fences, fmt.Sprintf("Fences: %d with %%s. Locks held: %d.", counts.Fences, counts.Locks),
-		"List the fences with `fencekv locks ls --all`. " + fenceLifetime + " Lock fewer new names, and release each lock. " +
-			"To protect the rest of the store, give their prefix a quota: `fencekv policy set PREFIX/ --max-bytes SIZE`. " +
+		"List the fences with " + f.Advise("fencekv locks ls --all") + ". " + fenceLifetime + " Lock fewer new names, and release each lock. " +
+			"To protect the rest of the store, give their prefix a quota: " + f.Advise("fencekv policy set PREFIX/ --max-bytes SIZE") + ". " +
 			"That frees no space, but refuses new names there.",
 		[]step{listLocks, addQuota},
 	}, {
 		sizes.Waiters, fmt.Sprintf("Waiters: %d with %%s.", counts.Waiters),
-		"Find the long queues with `fencekv locks ls`, and revoke the lock of a holder that is stuck.",
+		"Find the long queues with " + f.Advise("fencekv locks ls") + ", and revoke the lock of a holder that is stuck.",
 		[]step{listLocks, revokeLock},
 	}}
 	slices.SortStableFunc(parts, func(a, b storePart) int { return cmp.Compare(b.bytes, a.bytes) })
@@ -74,29 +74,36 @@ func partsOf(counts wire.Counts, sizes *wire.Sizes) []storePart {
 // quotas are the limits of a policy. Each has different contents, and so needs different advice.
 var quotas = []struct {
 	metric, name string
-	advice       string
+	advice       func(f *facts, prefix string) string
 	steps        []step // on the prefix
 }{
 	{
 		"prefix_bytes", "bytes",
-		"Run `fencekv policy ls`. Delete keys, shorten the retention, or raise the quota.",
+		func(f *facts, _ string) string {
+			return "Run " + f.Advise("fencekv policy ls") + ". Delete keys, shorten the retention, or raise the quota."
+		},
 		[]step{deleteKeys, setRetention},
 	},
 	{
 		"prefix_keys", "keys",
-		"Delete keys, or raise the quota with --max-keys.",
+		func(*facts, string) string { return "Delete keys, or raise the quota with --max-keys." },
 		[]step{deleteKeys},
 	},
 	{
 		"prefix_lock_bytes", "locks",
-		"List the locks and fences with `fencekv locks ls --all PREFIX/`. " + fenceLifetime +
-			" Waiters and the TTLs of keys count too. Lock fewer new names, or raise --max-bytes above the quota for locks in `fencekv policy ls`.",
+		func(f *facts, prefix string) string {
+			return "List the locks and fences with " + f.Advise("fencekv locks ls %s --all", prefix) + ". " + fenceLifetime +
+				" Waiters and the TTLs of keys count too. Lock fewer new names, or raise --max-bytes above the quota for locks in " + f.Advise("fencekv policy ls") + "."
+		},
 		[]step{listLocks},
 	},
 	{
 		"prefix_rollout_bytes", "rollouts",
-		"List the reports with `fencekv list rollouts/PREFIX/`, and the fences with `fencekv locks ls --all rollouts/PREFIX/`. " +
-			"Stop consumers that you don't need, or raise --max-bytes above the quota for locks in `fencekv policy ls`.",
+		func(f *facts, prefix string) string {
+			return "List the reports with " + f.Advise("fencekv list rollouts/%s", prefix) +
+				", and the fences with " + f.Advise("fencekv locks ls rollouts/%s --all", prefix) +
+				". Stop consumers that you don't need, or raise --max-bytes above the quota for locks in " + f.Advise("fencekv policy ls") + "."
+		},
 		[]step{listLocks},
 	},
 }
@@ -107,7 +114,7 @@ func checkQuotas(c *Check, f *facts) string {
 		used, limits := s.byPrefix(quota.metric, ""), s.byPrefix(quota.metric+"_limit", "")
 		for _, prefix := range slices.Sorted(maps.Keys(limits)) {
 			if limit := limits[prefix]; limit > 0 && float64(used[prefix]) > 0.8*float64(limit) {
-				c.add(Warn, quota.advice, "%q uses %d %% of its quota for %s.", prefix, used[prefix]*100/limit, quota.name)
+				c.add(Warn, quota.advice(f, prefix), "%q uses %d %% of its quota for %s.", prefix, used[prefix]*100/limit, quota.name)
 				for _, step := range quota.steps {
 					f.needs(step, prefix)
 				}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
 const fullSize = 32 << 20
@@ -57,12 +58,12 @@ func TestSpaceAdviceFitsContents(t *testing.T) {
 		"quota of keys":  {"quotas", quota("prefix_keys"), []string{deleteThem}, []string{shorten}},
 		"quota of locks": {
 			"quotas", quota("prefix_lock_bytes"),
-			[]string{"locks and fences", "`fencekv locks ls --all PREFIX/`", "--max-bytes"},
+			[]string{"locks and fences", "`fencekv locks ls app/ --all`", "--max-bytes"},
 			[]string{deleteThem, shorten},
 		},
 		"quota of rollouts": {
 			"quotas", quota("prefix_rollout_bytes"),
-			[]string{"`fencekv list rollouts/PREFIX/`", "`fencekv locks ls --all rollouts/PREFIX/`"},
+			[]string{"`fencekv list rollouts/app/`", "`fencekv locks ls rollouts/app/ --all`"},
 			[]string{deleteThem},
 		},
 	} {
@@ -72,7 +73,7 @@ func TestSpaceAdviceFitsContents(t *testing.T) {
 			for i := range nodes {
 				c.change(&nodes[i])
 			}
-			checks := diagnose(nodes, now).Checks
+			checks := diagnose(nodes, now, shell.Command).Checks
 			check := checks[slices.IndexFunc(checks, func(one Check) bool { return one.Name == c.check })]
 			text := strings.Join(slices.Concat(check.Findings, check.Advice), "\n")
 			for _, want := range c.says {

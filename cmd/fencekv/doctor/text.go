@@ -45,8 +45,9 @@ func (r *Report) String() string {
 }
 
 // unbroken matches what stays on one line: a command, so that it can be copied, or a word that fits.
+// Only a command of fencekv may be too long for its line.
 var unbroken = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile("`[^`]{1,57}`\\S?|\\S{1,60}")
+	return regexp.MustCompile("`fencekv [^`]+`\\S?|`[^`]{1,57}`\\S?|\\S{1,60}")
 })
 
 func writeAdvice(b *strings.Builder, advice string) {
@@ -63,7 +64,7 @@ func writeParagraph(b *strings.Builder, label, text string) {
 	text = strings.ReplaceAll(text, "\n", ". ") // the second line of an error is a new sentence
 	var line string
 	for _, word := range unbroken().FindAllString(printable(text), -1) {
-		if margin+utf8.RuneCountInString(line+word) > columns {
+		if line != "" && margin+utf8.RuneCountInString(line+word) > columns {
 			fmt.Fprintf(b, "%-*s%s\n", margin, label, strings.TrimSpace(line))
 			label, line = "", ""
 		}

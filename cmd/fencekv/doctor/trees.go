@@ -10,11 +10,18 @@ import (
 
 // checkChanges only warns, because the cluster itself is not at risk.
 func checkChanges(c *Check, f *facts) string {
-	const advice = "Run `fencekv rollout status PREFIX/`. It names the change and the consumers, and says what is safe to undo."
-	warn := func(format, prefix string, more ...any) {
-		c.add(Warn, advice, format, append([]any{prefix}, more...)...)
-		f.needs(showRollout, folderOf(prefix))
+	const readStatus = "Run %s. It names the change and the consumers, and says what is safe to undo."
+	// The verb in advice is for the command that shows the prefix.
+	add := func(result Result, advice, format, prefix string, more ...any) {
+		folder := folderOf(prefix)
+		status := f.Advise("fencekv rollout status")
+		if folder != wholeStore {
+			status = f.Advise("fencekv rollout status %s", folder)
+		}
+		c.add(result, fmt.Sprintf(advice, status), format, append([]any{prefix}, more...)...)
+		f.needs(showRollout, folder)
 	}
+	warn := func(format, prefix string, more ...any) { add(Warn, readStatus, format, prefix, more...) }
 	s := newestSeries(c, f)
 	refused, stuck := s.byPrefix("change_state", wire.RolloutRefused), s.byPrefix("change_state", wire.RolloutStuck)
 	lagging, dropped := s.byPrefix("consumers", "lagging"), s.byPrefix("consumers", wire.ConsumerDropped)
@@ -39,9 +46,8 @@ func checkChanges(c *Check, f *facts) string {
 			result = Warn
 		}
 		for _, prefix := range slices.Sorted(maps.Keys(waiting)) {
-			c.add(result, "Run `fencekv rollout status PREFIX/`. It names the canary, and prints the rollback. If the values are good, `fencekv rollout accept PREFIX/` gives them to all.",
+			add(result, "Run %s. It names the canary, and says how to take the write back, or to give it to all if it is good.",
 				"The canary of %q has failed. Consumers that wait with their previous values: %d.", prefix, waiting[prefix])
-			f.needs(showRollout, folderOf(prefix))
 		}
 	}
 	for _, prefix := range slices.Sorted(maps.Keys(refused)) {
@@ -52,14 +58,12 @@ func checkChanges(c *Check, f *facts) string {
 		case lagging[prefix] > 0:
 			warn("The last change of %q is stuck. Consumers that lag: %d.", prefix, lagging[prefix])
 		case stuck[prefix] > 0 && continued[prefix] == 0:
-			c.add(Warn, advice+" Read that first. `fencekv apply` then continues the rollout, or replaces it with a revert or a correction.",
+			add(Warn, readStatus+" Read that first. `fencekv apply` then continues the rollout, or replaces it with a revert or a correction.",
 				"The rollout of %q is stuck, because its pipeline has ended.", prefix)
-			f.needs(showRollout, folderOf(prefix))
 		}
 		if dropped[prefix] > 0 {
-			c.add(Warn, "Check the credential and the network of each one that `fencekv rollout status PREFIX/` shows as dropped.",
+			add(Warn, "Check the credential and the network of each one that %s shows as dropped.",
 				"Consumers of %q that have stopped reporting: %d.", prefix, dropped[prefix])
-			f.needs(showRollout, folderOf(prefix))
 		}
 	}
 	if s["fencekv_followed_trees"] == nil {

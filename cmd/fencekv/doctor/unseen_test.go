@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/shell"
 )
 
 // If this fails, the doctor misses a consumer that only one node knows, or fails a cluster for somebody's laptop.
@@ -19,7 +20,7 @@ func TestUnseenConsumersAreNotes(t *testing.T) {
 		}
 	}
 	nodes[0].series = parseSeries([]byte("# TYPE fencekv_unseen_trees gauge\nfencekv_unseen_trees 3\nfencekv_unseen_principals{prefix=\"s/\"} 1\n"))
-	report := diagnose(nodes, now)
+	report := diagnose(nodes, now, shell.Command)
 	if report.Result != Pass || len(report.Notes) != 3 {
 		t.Errorf("got %s with %d notes, want a pass with 3", report.Result, len(report.Notes))
 	}

@@ -43,7 +43,7 @@ Exit codes: 0 all checks pass, 2 a check fails, 8 there are only warnings.`,
 			return err
 		}
 		done := a.Progress.Show("examining the cluster")
-		report := doctor.Examine(cmd.Context(), nodes)
+		report := doctor.Examine(cmd.Context(), nodes, a.Flags.Advise)
 		done()
 		if err := cmd.Context().Err(); err != nil {
 			return err
