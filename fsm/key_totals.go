@@ -30,8 +30,18 @@ func (t *Totals) replace(removed, added Totals) bool {
 }
 
 // TreeTotals returns the totals of the keys that exist under prefix. From Level3 on, leased values don't count.
-func (s *State) TreeTotals(prefix string) Totals {
-	all := s.entries.totalsUnder(prefix)
+func (s *State) TreeTotals(prefix string) Totals { return s.countedOf(s.entries.totalsUnder(prefix)) }
+
+// ValueTotals returns what key adds to TreeTotals while it has the value v.
+func (s *State) ValueTotals(key string, v *Value) Totals {
+	if v.Deleted {
+		return Totals{}
+	}
+	return s.countedOf(v.totals(key))
+}
+
+// countedOf returns the part of all that counts at the level of s.
+func (s *State) countedOf(all keyTotals) Totals {
 	if s.level < Level3 {
 		all.ordinary.add(all.leased)
 	}
@@ -56,11 +66,15 @@ func (s storedEntry) totals(key string) keyTotals {
 	} else {
 		now = *s.entry(key).Now
 	}
-	one := Totals{Keys: 1, Bytes: len(key) + len(now.Data) + len(now.ContentType), Newest: now.Revision}
-	if strings.Contains(now.Kind, "/") {
+	return now.totals(key)
+}
+
+func (v *Value) totals(key string) keyTotals {
+	one := Totals{Keys: 1, Bytes: len(key) + len(v.Data) + len(v.ContentType), Newest: v.Revision}
+	if strings.Contains(v.Kind, "/") {
 		one.SlashKinds = 1
 	}
-	if now.Leased {
+	if v.Leased {
 		return keyTotals{leased: one}
 	}
 	return keyTotals{ordinary: one}

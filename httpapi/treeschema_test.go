@@ -127,6 +127,8 @@ func TestInstallTreeSchema(t *testing.T) {
 	s.transact("_schema/big/@tree={}").is(200, wire.Applied)
 	s.transact(full...).is(200, wire.Applied)
 	s.transact("big/more=1").violates("big/ has more than 4000 keys or 4 MiB, the limit for a tree with a schema")
+	s.transact("big/0=2", "big/1", "big/more=1").is(200, wire.Applied)
+	s.transact("big/1=1").violates("big/ has more than 4000 keys or 4 MiB, the limit for a tree with a schema")
 }
 
 // If this fails, a secret shows in the plan of somebody who can't read the schema, or an administrator

@@ -155,7 +155,8 @@ func (d *document) isEmpty() bool { return len(d.keys) == 0 && d.part == nil }
 
 // load adds the keys that the part has after the change, unless the whole tree would exceed its limits.
 func (d *document) load(state *fsm.State) {
-	if !d.isWithinLimits(state) {
+	written := d.writtenKeys(state)
+	if !d.isWithinLimits(state, written) {
 		d.report(Violation{Key: d.prefix, Message: fmt.Sprintf("has more than %d keys or %d MiB, the limit for a tree with a schema", maxTreeKeys, maxTreeBytes>>20)})
 		return
 	}
@@ -173,38 +174,44 @@ func (d *document) load(state *fsm.State) {
 	for e := range d.part.entries(state, d.prefix) {
 		switch {
 		case d.change.has(e.Key):
-		case isLeased(state, e):
+		case state.ValueTotals(e.Key, e.Now).Keys == 0: // it is no part of its tree, because it expires
 			d.leased = append(d.leased, e.Key)
 		default:
 			add(e.Key, doc.Key{Data: e.Now.Data, ContentType: e.Now.ContentType, Kind: e.Now.Kind})
 		}
 	}
+	for _, k := range written {
+		add(k.Name, k)
+	}
+}
+
+// writtenKeys returns the keys that the change puts into the tree, with their full names.
+func (d *document) writtenKeys(state *fsm.State) (written []doc.Key) {
 	for _, key := range d.change.keysUnder(d.prefix) {
 		if put := d.change.puts[key]; put != nil {
-			add(key, keyOf(state, d.change.op, put))
+			k := keyOf(state, d.change.op, put)
+			k.Name = key
+			written = append(written, k)
 		}
 	}
+	return written
 }
 
 // isWithinLimits reports whether the tree is small enough after the change.
-func (d *document) isWithinLimits(state *fsm.State) bool {
+func (d *document) isWithinLimits(state *fsm.State, written []doc.Key) bool {
 	before := state.TreeTotals(d.prefix)
 	keys, bytes := before.Keys, before.Bytes
 	for _, key := range d.change.keysUnder(d.prefix) {
-		if old := state.Entry(key); old != nil && !old.Now.Deleted && !isLeased(state, old) {
-			keys, bytes = keys-1, bytes-len(key)-len(old.Now.Data)-len(old.Now.ContentType)
-		}
-		if put := d.change.puts[key]; put != nil {
-			k := keyOf(state, d.change.op, put)
-			keys, bytes = keys+1, bytes+len(key)+len(k.Data)+len(k.ContentType)
+		if old := state.Entry(key); old != nil {
+			removed := state.ValueTotals(key, old.Now)
+			keys, bytes = keys-removed.Keys, bytes-removed.Bytes
 		}
 	}
+	for _, k := range written {
+		added := state.ValueTotals(k.Name, &fsm.Value{Attributes: &fsm.Attributes{ContentType: k.ContentType}, Data: k.Data})
+		keys, bytes = keys+added.Keys, bytes+added.Bytes
+	}
 	return keys <= maxTreeKeys && bytes <= maxTreeBytes
-}
-
-// isLeased reports whether e is no part of its tree, because it expires.
-func isLeased(state *fsm.State, e *fsm.Entry) bool {
-	return e.Now.Leased && state.Level() >= fsm.Level3
 }
 
 // checkTreeLevel refuses a new tree schema that the store would not enforce.
