@@ -16,23 +16,26 @@ import (
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
-// timedPages has each page with a text that shows that it has loaded.
-var timedPages = []struct{ name, route, text string }{
-	{"none", "none?again", "No such page"},
-	{"overview", "overview", "tried to write"},
-	{"timelines", "timeline", "Recent locks"},
-	{"timeline", "timeline?resource=jobs/", "Earlier"},
-	{"locks", "locks", "Next page"},
-	{"lock", "locks?resource=jobs/7", "worker-7"},
-	{"keys", "keys", "app/"},
-	{"folder", "keys?key=app/service-3/", "Release 4"},
-	{"key", "keys?key=app/service-3/section-0/setting-0", "Release 4"},
-	{"merged", "merged?prefix=app/service-3/&prefix=app/service-4/", "at revision"},
-	{"compare", "compare?left=app/service-3/&right=app/service-4/", "at revision"},
-	{"servers", "servers", "Registered by"},
-	{"refusals", "refusals", "Older"},
-	{"cluster", "cluster", "Disk latency"},
-	{"access", "access", "Principals"},
+// timedPages has each page with texts that show that all its cards have loaded.
+var timedPages = []struct {
+	name, route string
+	texts       []string
+}{
+	{"none", "none?again", []string{"No such page"}},
+	{"overview", "overview", []string{"tried to write", "Consumers are programs", "No folder has a quota", "No credential expires", "voters are ready", "Release 4"}},
+	{"timelines", "timeline", []string{"Recent locks", "refused token", "granted worker-"}},
+	{"timeline", "timeline?resource=jobs/", []string{"Earlier", "Events, newest first", "Fence raised"}},
+	{"locks", "locks", []string{"Next page"}},
+	{"lock", "locks?resource=jobs/7", []string{"worker-7", "No other store"}},
+	{"keys", "keys", []string{"app/"}},
+	{"folder", "keys?key=app/service-3/", []string{"10 healthy", "https://host-", "Updated section-0/", "service-0/"}},
+	{"key", "keys?key=app/service-3/section-0/setting-0", []string{"Release 4", "https://host-", "service-0/"}},
+	{"merged", "merged?prefix=app/service-3/&prefix=app/service-4/", []string{"at revision"}},
+	{"compare", "compare?left=app/service-3/&right=app/service-4/", []string{"at revision"}},
+	{"servers", "servers", []string{"Registered by"}},
+	{"refusals", "refusals", []string{"Older", "came too late"}},
+	{"cluster", "cluster", []string{"Disk latency", "voters are ready", "this node"}},
+	{"access", "access", []string{"Principals", "team-0", "None found"}},
 }
 
 // BenchmarkPages measures what it costs to load the console, to open each page, and to leave it open for a second.
@@ -63,8 +66,7 @@ func BenchmarkPages(b *testing.B) {
 					p.visit("#/none")
 					before := costsSoFar(p, n)
 					p.visit("#/" + page.route)
-					p.see(page.text)
-					time.Sleep(300 * time.Millisecond) // for the other cards, but before any poll repeats
+					p.see(page.texts...)
 					opened := costsSoFar(p, n)
 					for b.Loop() {
 						time.Sleep(time.Second)
