@@ -25,6 +25,8 @@ type Fleet struct {
 	vouched     map[string]version
 	records     map[recordAt]*Live
 	cures       map[serviceChange]*cureFacts
+
+	beforeCrashes map[string]version // results of findBeforeCrashes
 }
 
 // instance is a consumer across its restarts.
@@ -74,6 +76,7 @@ func collectFrom(s *fsm.State, now time.Time, entries iter.Seq[*fsm.Entry]) *Fle
 		s: s, nowMs: now.UnixMilli(), past: past{s: s, layers: map[string]*layerPast{}},
 		changes: map[string]*changes{}, rollouts: map[string][]*rollout{}, comparisons: map[string]*comparison{},
 		vouched: map[string]version{}, records: map[recordAt]*Live{}, cures: map[serviceChange]*cureFacts{},
+		beforeCrashes: map[string]version{},
 	}
 	var processes []*process
 	for e := range entries {
@@ -163,17 +166,22 @@ func (f *Fleet) survived(s *service, d time.Duration) version {
 	}
 	for _, i := range s.instances {
 		for _, p := range i.processes {
-			upToMs := p.livedUntilMs(f.nowMs) - d.Milliseconds()
-			for r := range p.reports(func(v *fsm.Value) bool { return v.WallMs <= upToMs }) {
-				if r.Running <= f.s.Revision() {
-					best = newest(best, newVersion(r.Running, r.RunningHeld))
-					break
-				}
-			}
+			best = newest(best, f.survivedBy(p, d))
 		}
 	}
 	s.survived[d] = best
 	return best
+}
+
+// survivedBy is survived for one process.
+func (f *Fleet) survivedBy(p *process, d time.Duration) version {
+	upToMs := p.livedUntilMs(f.nowMs) - d.Milliseconds()
+	for r := range p.reports(func(v *fsm.Value) bool { return v.WallMs <= upToMs }) {
+		if r.Running <= f.s.Revision() {
+			return newVersion(r.Running, r.RunningHeld)
+		}
+	}
+	return version{}
 }
 
 // everHealthy returns the versions with which a service is known to have been healthy, the oldest first.

@@ -1,6 +1,7 @@
 package rollouts
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/fencekv/fencekv/configuration/history"
@@ -10,9 +11,12 @@ import (
 // This file keeps an outage from being blamed on the return to values that have worked. It changes no verdict.
 
 // explain is examine for people. An instance that starts during an outage has failed only with the newest keys, so
-// examine blames those even if they are the way back.
+// examine blames those even if they are the way back. It also lets one survivor clear keys that kill all others.
 func (f *Fleet) explain(x *failure) *finding {
 	found, s := f.examine(x), x.instance.service
+	if found.doubt == whySameKeys && x.crashes > 0 {
+		return cmp.Or(f.doubtSurvivors(x), found)
+	}
 	if !x.isSickness() || len(found.suspects) == 0 {
 		return found
 	}
