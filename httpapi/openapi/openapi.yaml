@@ -4395,7 +4395,7 @@ components:
           type: integer
           format: int64
           description: Of the last keys with which it was healthy, or 0.
-        reason: {type: string, description: Of a refusal.}
+        reason: {type: string, description: "Of a refusal. In a status, also why a consumer that reports health is still `trying`."}
         failed:
           type: integer
           format: int64
