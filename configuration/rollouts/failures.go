@@ -32,6 +32,9 @@ type failure struct {
 // isSickness reports whether only health checks have failed.
 func (x *failure) isSickness() bool { return x.reported && !x.rejected && x.crashes == 0 }
 
+// endsInARow counts its crashes, and the kills right before it.
+func (x *failure) endsInARow() int { return x.kills + x.crashes }
+
 // probation returns how long a process must live to show that it doesn't have this failure.
 func (x *failure) probation() time.Duration {
 	return min(max(3*x.longest, minProbation), maxCrashInterval).Round(10 * time.Second)
@@ -179,7 +182,7 @@ func (f *Fleet) killsBefore(x *failure, p *process, keys version) int {
 	if wasKnown && !f.past.isWrittenAgain(p.layers, x.latest, keys) {
 		return 0
 	}
-	return x.kills + x.crashes
+	return x.endsInARow()
 }
 
 // wasCorrected reports whether a process was healthy with a correction of a failure, and fails with a further change.

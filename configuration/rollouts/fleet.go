@@ -134,7 +134,7 @@ func (f *Fleet) addFailures(i *instance) {
 	if s.crashing == nil || x.began.complete() < s.crashing.complete() {
 		s.crashing = &x.began
 	}
-	if x.last.end == expired && x.crashes+x.kills > 2 && (s.silent == nil || x.last.seenMs > s.silent.last.seenMs) {
+	if x.last.end == expired && x.endsInARow() > 2 && (s.silent == nil || x.last.seenMs > s.silent.last.seenMs) {
 		s.silent = x
 	}
 }

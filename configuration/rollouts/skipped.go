@@ -55,7 +55,7 @@ func (f *Fleet) addSkippedTrying(x *failure, p *process) {
 	if f.wasInRollout(p.layers, w.revision) || f.wasInRollout(p.layers, p.entry.Now.Revision) {
 		return // it would have said so, or may have waited for its turn. A guess must fail no rollout
 	}
-	if x != nil && (x.reported || x.crashes+x.kills > 1) && f.follows(x, p) && !f.hasRecovered(x, p) {
+	if x != nil && (x.reported || x.endsInARow() > 1) && f.follows(x, p) && !f.hasRecovered(x, p) {
 		return // it would have crashed anyway, and the write may be the correction
 	}
 	p.State, p.Reason, p.Revision, p.seenMs = wire.ConsumerTrying, "", w.revision, max(p.seenMs, w.wallMs)

@@ -67,7 +67,7 @@ func (f *Fleet) countsApart(x *failure, p *process) bool {
 		return r.Policy().HasSuccessors() && p.hasEndedSince(r.Revision) && !x.last.hasEndedSince(r.Revision)
 	}
 	soFar := *x // examine keeps its result
-	return x.isSilent() && x.crashes+x.kills <= 2 && slices.ContainsFunc(f.unfinishedAround(p.layers...), isBetween) &&
+	return x.isSilent() && x.endsInARow() <= 2 && slices.ContainsFunc(f.unfinishedAround(p.layers...), isBetween) &&
 		len(f.examine(&soFar).suspects) == 0
 }
 
