@@ -1,6 +1,9 @@
 package rollouts
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // This file keeps a survivor from clearing a write that kills other instances. It changes no verdict.
 
@@ -29,27 +32,40 @@ func (f *Fleet) findBeforeCrashes(x *failure) (good version) {
 	s := x.instance.service
 	var survivors, victims, loops int
 	for _, i := range s.instances {
-		if f.past.covers(s.layers, f.survivedBy(i.newest(), x.probation()), x.began) {
+		last := i.lastFailure()
+		isDown := !f.isOver(last) && last.crashes > 0
+		hasSurvived := func(p *process) bool { return f.past.covers(s.layers, f.survivedBy(p, x.probation()), x.began) }
+		if slices.ContainsFunc(i.processes, hasSurvived) {
+			if isDown && last.crashes > 1 { // so the loops have another cause
+				return version{}
+			}
 			survivors++
-			continue
-		}
-		other := i.lastFailure()
-		if f.isOver(other) || other.crashes == 0 || !f.past.isSame(s.layers, other.began, x.began) {
-			continue
-		}
-		steady := f.survivedBy(other.first, x.probation())
-		if steady.revision == 0 {
-			continue
-		}
-		good = newest(good, steady) // if that has the keys, nothing is left to suspect
-		victims++
-		if other.crashes > 1 {
-			loops++
+		} else if steady := f.steadyUntil(i, x); isDown && steady.revision != 0 {
+			good = newest(good, steady)
+			victims++
+			if last.crashes > 1 {
+				loops++
+			}
 		}
 	}
 	// Without lasting names, several loops can look like one. But a single kill may also have been meant.
 	if loops > 1 || loops == 1 && victims > max(survivors, 1) {
 		return good
+	}
+	return version{}
+}
+
+// steadyUntil returns the keys that an instance had survived when it began to fail with the first keys of x. Their
+// revision is 0 if there are none. That may be several failures ago, because a brief report of health can end one.
+func (f *Fleet) steadyUntil(i *instance, x *failure) version {
+	for n, own := range slices.Backward(i.failures) {
+		isUnbroken := n == len(i.failures)-1 || f.follows(own, i.failures[n+1].first)
+		if !isUnbroken || !f.past.isSame(i.service.layers, own.began, x.began) {
+			break
+		}
+		if steady := f.survivedBy(own.first, x.probation()); steady.revision != 0 {
+			return steady
+		}
 	}
 	return version{}
 }
