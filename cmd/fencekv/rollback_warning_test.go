@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	failedValue      = "app/a: this value has failed a rollout"
+	failedValue      = "app/a: this value was undone in a rollout"
 	overwrittenValue = "app/a: this value was overwritten before its rollout had finished"
 )
 

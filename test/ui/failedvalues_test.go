@@ -18,7 +18,7 @@ func TestRollbackToFailedValue(t *testing.T) {
 	commit(t, n.Client, "app/", "First", map[string]string{"pool": "5"})
 	startShell(t)("echo 'pool: 0' | fencekv apply - app/ --rollout --min-consumers 0 --check false --addr " + n.URL + " || test $? = 9")
 	undo := harness.Decode[wire.Entry](t, n.Send(t, "GET", "/v1/kv/app/pool?meta", nil, nil)).Revision
-	const warning = "app/pool: this value has failed a rollout"
+	const warning = "app/pool: this value was undone in a rollout"
 
 	p := open(t, n.URL+"/ui/#/keys?key=app/")
 	p.click(fmt.Sprintf(`[aria-label="Roll back revision %d"]`, undo))

@@ -34,8 +34,8 @@ rollback of the tree, you must name the version.
 This is a new write with the same rules as put, so the history keeps both. It is
 refused if somebody else writes the key at the same time.
 
-Every rollback warns if a value has failed a rollout, or was overwritten before
-its rollout had finished. At a terminal, you can then still stop it.
+Every rollback warns if a value was undone in a rollout, or was overwritten
+before its rollout had finished. At a terminal, you can then still stop it.
 
 With PREFIX/, all keys under it return to a revision that fencekv history lists.
 Keys that were added since are deleted. Without a revision, it rolls back the

@@ -65,7 +65,7 @@ func (v failedValue) describe() string {
 	if v.Phase == wire.PhaseSuperseded {
 		return fmt.Sprintf("%s: %s was overwritten before its rollout had finished (%s)", v.key, change, v.At)
 	}
-	return fmt.Sprintf("%s: %s has failed a rollout (%s)", v.key, change, v.At)
+	return fmt.Sprintf("%s: %s was undone in a rollout (%s)", v.key, change, v.At)
 }
 
 // findFailedValues looks at the first of some keys of the plan. It leaves out those that it can't check.

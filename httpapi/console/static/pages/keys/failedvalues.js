@@ -18,7 +18,7 @@ export function failedValuesNotice(changes) {
     const change = action === "delete" ? "this delete" : "this value";
     const outcome = failedRollout.phase === "superseded"
       ? "was overwritten before its rollout had finished"
-      : "has failed a rollout";
+      : "was undone in a rollout";
     return [h("li", h("code", key), `: ${change} ${outcome} (${time(failedRollout.at)})`)];
   });
   const more = items.length - MAX_NAMED;
