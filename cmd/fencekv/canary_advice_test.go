@@ -11,19 +11,23 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// withFailingCanary runs a test after a bad put, whose canary has failed a check, but is not sick yet.
-func withFailingCanary(t *testing.T, test func(w *world, bad *fleetChange)) {
-	inWorld(t, 0, 1, func(w *world) {
-		web := w.deployPlain(fleetService{name: "web", kind: "FollowConfig", checked: true}, 3)
-		bad := w.change(&fleetChange{layer: web.own(), name: "size", method: "put", sickens: true, failsAfter: atStart})
-		w.pass(checkInterval)
-		test(w, bad)
-	})
+// afterBadPut runs a test before the canary of a bad put has been checked, and once it has failed, but is not sick yet.
+func afterBadPut(t *testing.T, test func(w *world, bad *fleetChange)) {
+	for name, wait := range map[string]time.Duration{"unchecked": 100 * time.Millisecond, "failing": checkInterval} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, 0, 1, func(w *world) {
+				web := w.deployPlain(fleetService{name: "web", kind: "FollowConfig", checked: true}, 3)
+				bad := w.change(&fleetChange{layer: web.own(), name: "size", method: "put", sickens: true, failsAfter: atStart})
+				w.pass(wait)
+				test(w, bad)
+			})
+		})
+	}
 }
 
 // If this fails, somebody in a hurry sees only the command that breaks the other instances.
-func TestFailingCanaryLeadsBack(t *testing.T) {
-	withFailingCanary(t, func(w *world, bad *fleetChange) {
+func TestCanaryLeadsBack(t *testing.T) {
+	afterBadPut(t, func(w *world, bad *fleetChange) {
 		status, _ := w.command("oncall", "rollout status cfg/web/")
 		first := regexp.MustCompile(`fencekv (\w+ \S+ \S+ \d+)`).FindStringSubmatch(status)
 		if first == nil || first[1] != fmt.Sprint("rollback cfg/web/ --only ", bad.revision) {
@@ -37,7 +41,7 @@ func TestFailingCanaryLeadsBack(t *testing.T) {
 
 // If this fails, status offers only accept when it can't tell which of two writes is bad.
 func TestUnclearCanaryLeadsToHistory(t *testing.T) {
-	withFailingCanary(t, func(w *world, _ *fleetChange) {
+	afterBadPut(t, func(w *world, _ *fleetChange) {
 		w.expectOutput("put cfg/web/later 1", 0)
 		w.pass(2 * healthyWithin)
 		w.expectOutput("rollout status cfg/web/", wire.ExitRollout, "No undo is advised", "fencekv history cfg/web/")
@@ -45,8 +49,8 @@ func TestUnclearCanaryLeadsToHistory(t *testing.T) {
 }
 
 // If this fails, accept gives all instances a value that fails its check, without a question.
-func TestAcceptOfFailingCanaryAsks(t *testing.T) {
-	withFailingCanary(t, func(w *world, bad *fleetChange) {
+func TestAcceptOfCanaryAsks(t *testing.T) {
+	afterBadPut(t, func(w *world, bad *fleetChange) {
 		m := w.newMachine()
 		defer m.kill()
 		for _, line := range []string{"rollout accept cfg/web/", fmt.Sprint("rollout accept cfg/web/ --revision ", bad.revision)} {

@@ -60,11 +60,11 @@ func explainLostCanary(c *cli.Caller, lost wire.Canary) error {
 
 func isFailing(c wire.Canary) bool { return c.Failing }
 
-// adviseTakingBack returns a further line for each write whose canary fails.
+// adviseTakingBack returns a further line for each write that waits for a canary.
 func adviseTakingBack(c *cli.Caller, all []wire.Canary) string {
 	var lines []string
 	for _, canary := range all {
-		if !canary.Failing || canary.Prefix == "" {
+		if canary.Prefix == "" {
 			continue
 		}
 		line := "\nIf the newest write is bad, take it back: " + c.Advise("fencekv rollback %s --only %d", canary.Prefix, canary.Revision)
@@ -120,20 +120,16 @@ func acceptWrites(ctx context.Context, a *cli.App, c *cli.Caller, prefix string,
 	for _, canary := range awaited {
 		revision = max(revision, canary.Revision)
 	}
-	failing := slices.IndexFunc(awaited, isFailing)
-	if failing >= 0 {
-		effect := "The canary " + term.Printable(describeCanary(awaited[failing])) + ". If you accept, all get the values of the canary."
-		if err := cli.Confirm(ctx, a, effect, "Give these values to all consumers?"); err != nil {
-			return err
-		}
+	worst := awaited[0] // those that fail come first
+	effect := "The canary " + term.Printable(describeCanary(worst)) + ". If you accept, all get the values of the canary, although it has not passed its check."
+	if err := cli.Confirm(ctx, a, effect, "Give these values to all consumers?"); err != nil {
+		return err
 	}
 	_, err := c.Put(ctx, canaries.AcceptedKey(prefix), []byte(wire.FormatNumber(revision)), client.Reason("accepted"))
 	if err != nil {
 		return cli.AsRefusal(err)
 	}
-	if failing >= 0 {
-		cli.Notef(a, "To follow the consumers: %s\n", a.Flags.Advise("fencekv rollout status %s --watch", prefix))
-	}
+	cli.Notef(a, "To follow the consumers: %s\n", a.Flags.Advise("fencekv rollout status %s --watch", prefix))
 	accepted := struct {
 		Prefix   string `json:"prefix"`
 		Revision uint64 `json:"revision"`

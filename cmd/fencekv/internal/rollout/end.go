@@ -146,8 +146,8 @@ failing canary beside the rollout, accept needs --revision.
 
 Without such a rollout, or with the --revision that status names, accept
 releases the consumers that wait for the canary of a write or a restore. That
-needs the rights read,write,rollout. If the canary fails, accept asks first, and
-scripts must pass --yes. The next write has a canary again.`,
+needs the rights read,write,rollout. It asks first, so scripts must pass --yes.
+The next write has a canary again.`,
 		Example:           "  fencekv rollout accept app/web/",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
