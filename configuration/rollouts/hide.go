@@ -41,6 +41,9 @@ func (mayRead viewer) hideInRow(r *row) wire.Consumer {
 			c.CheckFailure = wire.Hidden
 		}
 	}
+	if r.state == wire.ConsumerTrying && p.State == wire.ConsumerHealthy && c.CheckFailure == "" { // see isOnProbation
+		c.Reason = "must stay up longer, after recent crashes"
+	}
 	isHidden := func(layer string) bool { return !mayRead.mayReadAll(layer) }
 	if !slices.ContainsFunc(p.layers, isHidden) {
 		return c

@@ -91,9 +91,6 @@ func (r *row) describe() wire.Consumer {
 	if r.failure != nil {
 		c.Crashes = int64(r.failure.crashes)
 	}
-	if r.state == wire.ConsumerTrying && r.process.State == wire.ConsumerHealthy { // see isOnProbation
-		c.Reason = "must stay up longer, after recent crashes"
-	}
 	if r.state != wire.ConsumerTrying && r.state != wire.ConsumerHealthy { // it would be about other keys, or an earlier state
 		c.CheckFailure = ""
 	}

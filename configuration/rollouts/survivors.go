@@ -43,7 +43,7 @@ func (f *Fleet) findBeforeCrashes(x *failure) (good version) {
 		} else if steady := f.steadyUntil(i, x); isDown && steady.revision != 0 {
 			good = newest(good, steady)
 			victims++
-			if last.crashes > 1 {
+			if last.crashes > 1 && !f.isStale(last) {
 				loops++
 			}
 		}
