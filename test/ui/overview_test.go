@@ -82,7 +82,7 @@ func TestOverview(t *testing.T) {
 	p.await(fmt.Sprintf(`copied == "%d"`, begun))
 
 	p.press("Roll back")
-	p.see("This changes 2 keys", "It undoes only the change that caused")
+	p.see("This changes 2 keys", "It undoes only the suspected change")
 	p.press("Cancel")
 
 	for secret, texts := range map[string][]string{

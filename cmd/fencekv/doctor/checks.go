@@ -54,7 +54,7 @@ func checkDiskLatency(c *Check, f *facts) string {
 		case typical >= slowWrite:
 			c.add(failIf(typical >= verySlowWrite), advice, "A log write takes %s on %s.", span(typical), n)
 			if n.Status.Role == "leader" && len(f.nodes) > 1 {
-				c.Advice = append(c.Advice, "If another node is faster, let it lead: `fencekv members transfer NAME`.")
+				c.Advice = append(c.Advice, "If another node is faster, let it lead: "+f.Advise("fencekv members transfer NAME")+".")
 				f.needs(transferLead, wholeStore)
 			}
 		case slowest >= stalledWrite:

@@ -23,13 +23,13 @@ func checkVersions(c *Check, f *facts) string {
 	builds := slices.Sorted(maps.Keys(users))
 	advice := "Finish the upgrade, one node after the other."
 	if oldest, newest, found := findFarApart(f.seen); found {
-		advice = "Back up, stop all nodes, and start them all with the newest build. Then run fencekv upgrade finalize."
+		advice = "Back up, stop all nodes, and start them all with the newest build. Then run " + f.Advise("fencekv upgrade finalize") + "."
 		c.add(Fail, advice, "%s runs %s and %s runs %s, which are more than one release apart.",
 			oldest, oldest.Status.Build, newest, newest.Status.Build)
 	}
 	for _, n := range f.seen {
 		if s := n.Status; s.RaiseWaits() {
-			c.add(Warn, "Once you are sure to keep this build, run fencekv upgrade finalize.",
+			c.add(Warn, "Once you are sure to keep this build, run "+f.Advise("fencekv upgrade finalize")+".",
 				"Every node knows level %d, and the cluster is at level %d.", s.KnownLevel, s.Level)
 			f.needs(finalize, wholeStore)
 			break
