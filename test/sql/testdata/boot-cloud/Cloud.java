@@ -66,10 +66,11 @@ final class Cloud extends Cases {
     String layers = Life.IMPORT + "fencekv:outage/";
     String cache = "fencekv.cache-dir=outage";
     start(Life.WholeShop.class, layers, cache, NO_JASYPT).close();
+    // This stands in for the same cluster, but has another address.
     System.setProperty("fencekv.addr", System.getenv("UNAVAILABLE"));
     try (var log = new Life.Output();
         var app = start(Life.WholeShop.class, layers + ",optional:fencekv:uncached/", cache,
-            NO_JASYPT, "fencekv.timeout=1s")) {
+            NO_JASYPT, "fencekv.timeout=1s", "fencekv.strict-cache=false")) {
       log.reset();
       expect("5", refreshed(app));
       has(KEEPS + "outage/", log.text());

@@ -157,7 +157,8 @@ final class Imports extends Cases {
     apply("cached/ --rollout=false", "limits: {items: 0}");
     fails("items violates Min", () -> start(Live.class, layers, cache));
     expect(0, consumers("cached/"));
-    try (var app = start(Live.class, layers, cache, DOWN, HASTY)) {
+    // DOWN stands in for the same cluster, but has another address.
+    try (var app = start(Live.class, layers, cache, DOWN, HASTY, "fencekv.strict-cache=false")) {
       expect(true, app.getBean(Checkout.class).accepts(5));
       has("DEGRADED {cluster=", health(app));
     }
