@@ -109,8 +109,8 @@ func TestStagesOfCI(t *testing.T) {
 // If this fails, a stage has dropped out of CI, or the full run uses a short form.
 func TestQuickAndFullCI(t *testing.T) {
 	for form, want := range map[string]struct{ stages, race, short string }{
-		"":     {"packages build test test-long system races ui sql modules compat check lint chart", "", "1"},
-		"full": {"packages build test test-long system ui sql modules compat conformance deploy proxies soak loopback matrix/bun matrix/deno check lint chart platforms planted yaml explore rollouts", "1", ""},
+		"":     {"packages build test test-long system races compat ui sql modules check lint chart", "", "1"},
+		"full": {"packages build test test-long system compat ui sql modules conformance deploy proxies soak loopback matrix/bun matrix/deno check lint chart platforms planted yaml explore rollouts", "1", ""},
 	} {
 		output, _ := runCI(t, "nothing", strings.Fields(form)...)
 		if diff := cmp.Diff(want.stages, stagesThat("passed", output)); diff != "" {
@@ -120,6 +120,19 @@ func TestQuickAndFullCI(t *testing.T) {
 			if !strings.Contains(output, call+"\n") {
 				t.Errorf(".ci/run %s doesn't call %q:\n%s", form, call, output)
 			}
+		}
+	}
+}
+
+// If this fails, a core idles while stages wait for the slower lane.
+func TestFasterLaneTakesTheRest(t *testing.T) {
+	for _, slow := range []string{"races", "modules"} {
+		output, code := newCheckout(t).run("", "ACTING=make suite*", "ACTION=case $2 in\n"+
+			"NAME=chart) touch chart ;;\n"+
+			"NAME="+slow+") timeout 30 sh -c 'until [ -e chart ]; do sleep 0.05; done' ;;\n"+
+			"esac")
+		if runs := strings.Count(output, "== chart begins"); code != 0 || runs != 1 {
+			t.Errorf("while %s waits for chart: exit code %d, and chart ran %d times:\n%s", slow, code, runs, output)
 		}
 	}
 }
