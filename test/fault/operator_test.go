@@ -8,12 +8,15 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"os"
 	"slices"
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/snapshot"
+	"github.com/fencekv/fencekv/snapshot/backupfile"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
@@ -80,7 +83,7 @@ func (r *run) restore(random *rand.Rand) {
 // countAudit counts an audit if a backup shows a new one, and reports whether it does. If the audit has
 // found a difference, checkLogs fails the run.
 func (r *run) countAudit(backup harness.Answer) bool {
-	state, _, err := snapshot.Read(bytes.NewReader(backup.Body), snapshot.NoLimit)
+	state, err := readBackup(backup.Body)
 	if err != nil {
 		r.fail("a backup can't be read: %v", err)
 		return false
@@ -92,6 +95,22 @@ func (r *run) countAudit(backup harness.Answer) bool {
 		r.count(fsm.KindAudit.String())
 	}
 	return r.audited > before
+}
+
+// readBackup opens a backup, which is encrypted if the nodes are.
+func readBackup(file []byte) (state *fsm.State, err error) {
+	var keys *keyfile.Keys
+	if *encrypted {
+		if keys, err = keyfile.Read(os.Getenv("FENCEKV_ENCRYPTION_KEY_FILE")); err != nil {
+			return nil, err
+		}
+	}
+	plain, err := backupfile.Open(bytes.NewReader(file), keys)
+	if err != nil {
+		return nil, err
+	}
+	state, _, err = snapshot.Read(plain, snapshot.NoLimit)
+	return state, err
 }
 
 // addPast adds something that operators did to the report. Callers hold r.mu.
