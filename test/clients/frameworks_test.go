@@ -62,17 +62,27 @@ func TestGunicorn(t *testing.T) {
 	serves("better")
 
 	// The master is the oldest consumer, but the worker becomes the canary. Its successor is none.
-	ended := s.rollOut("risky", "--bake", "10m")
+	ended := s.rollOut("risky", "--bake", "10m", "--repeat-trial=false")
 	harness.Await(t, "the worker is admitted", func() bool { mode, _ := get(); return mode == "risky" })
 	s.check(syscall.Kill(first, syscall.SIGTERM))
 	ended(9, "stopped")
-	serves("better")
+	second := serves("better")
 	s.checkFarewells(1)
+
+	// By default, a recycled worker hands the trial to its successor, and not to the master, which serves nothing.
+	ended = s.rollOut("daring", "--bake", "10m")
+	harness.Await(t, "the worker is admitted", func() bool { mode, _ := get(); return mode == "daring" })
+	s.check(syscall.Kill(second, syscall.SIGTERM))
+	harness.Await(t, "its successor is admitted", func() bool { mode, worker := get(); return mode == "daring" && worker != second })
+	s.run("", "rollout", "abort", s.root+"web/", "--yes")(0, "")
+	ended(9, "abort")
+	harness.Await(t, "the undo arrives", func() bool { mode, _ := get(); return mode == "better" })
+	serves("better")
 
 	refusesWithoutValues(s, master, "raised ValidationError")
 	s.check(master.cmd.Process.Signal(syscall.SIGTERM))
 	receive(t, "the exit", master.shown)
-	s.checkFarewells(3)
+	s.checkFarewells(4)
 }
 
 // If this fails, a schema of zod can't check a configuration, or its errors put a secret into a report.
