@@ -1,6 +1,6 @@
 module github.com/fencekv/fencekv/client/buckets
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/aws/aws-sdk-go-v2 v1.47.3

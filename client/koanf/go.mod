@@ -1,6 +1,6 @@
 module github.com/fencekv/fencekv/client/koanf
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/fencekv/fencekv v0.12.0

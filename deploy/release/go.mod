@@ -1,8 +1,8 @@
 module github.com/fencekv/fencekv/deploy/release
 
-go 1.26.0
+go 1.27.0
 
-toolchain go1.26.12
+toolchain go1.27.5
 
 require (
 	github.com/CycloneDX/cyclonedx-go v0.12.0

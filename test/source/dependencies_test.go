@@ -22,7 +22,7 @@ func TestClientBringsNoServer(t *testing.T) {
 	}
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"go.mod":  "module example.com/user\ngo 1.26.0\nrequire " + module + " v0.0.0\nreplace " + module + " => \"" + root + "\"\n",
+		"go.mod":  "module example.com/user\ngo 1.27.0\nrequire " + module + " v0.0.0\nreplace " + module + " => \"" + root + "\"\n",
 		"go.sum":  contents(t, "../../go.sum"), // tidy removes what it doesn't need, and has nothing to look up
 		"main.go": program + "func main() {}\n",
 	} {

@@ -102,7 +102,7 @@ func TestEachCheckCanFail(t *testing.T) {
 	)
 	files := map[string]string{
 		"package.json": `{"type": "module"}`,
-		"m/go.mod":     "module m\n\ngo 1.26\n",
+		"m/go.mod":     "module m\n\ngo 1.27\n",
 		"m/old.go":     "package m\n\nfunc unusedBefore() {}\n",
 		"old.py":       python,
 		"old.js":       javaScript,

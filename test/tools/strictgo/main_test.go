@@ -31,7 +31,7 @@ func inSample(t *testing.T, source string) {
 	if err := os.Mkdir("sample", 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for name, text := range map[string]string{"go.mod": "module " + filepath.Dir(module) + "\ngo 1.26\n", "sample/a_test.go": source} {
+	for name, text := range map[string]string{"go.mod": "module " + filepath.Dir(module) + "\ngo 1.27\n", "sample/a_test.go": source} {
 		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
