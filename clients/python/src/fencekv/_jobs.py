@@ -1,7 +1,5 @@
 """Blocking calls that run in threads while a task waits for them."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import weakref
@@ -75,7 +73,8 @@ class Block:
 
     def __init__(self) -> None:
         task = asyncio.current_task()
-        self._task = weakref.ref(task) if task else None
+        # Without a callback, the collector would clear this only after it has ended the block.
+        self._task = weakref.ref(task, lambda _: None) if task else None
         self._finished = False  # a generator may outlive the task
         if task:
             task.add_done_callback(self._note_finish)
