@@ -155,6 +155,9 @@ func TestURLOfHolder(t *testing.T) {
 		"mysql+pymysql://h/x?ssl-mode=VERIFY_CA&ssl-ca=/c":                   {py + "h:3306/x?ssl_ca=%2Fc&ssl_check_hostname=false", py + "h:3306/x?ssl_ca=%2Fc&ssl_check_hostname=false"},
 		"mysql2://h/x?pool=5&password=secret":                                {"mysql2://u:p@h:3306/x?pool=5", py + "h:3306/x"},
 		"jdbc:mariadb://h/x?user=a&password=secret&sessionVariables=a=1,b=2": {"jdbc:mariadb://h:3306/x?sessionVariables=a=1,b=2&user=u&password=p", py + "h:3306/x"},
+		"mysql://h/x?ssl-mode=DISABLED": {
+			"mysql://u:p@h:3306/x?ssl-mode=DISABLED", py + "h:3306/x?ssl_disabled=true",
+		},
 		"mysql://h/x?ssl-mode=VERIFY_CA": {
 			"mysql://u:p@h:3306/x?ssl-mode=VERIFY_CA", py + "h:3306/x?ssl_capath=%2Fetc%2Fssl%2Fcerts&ssl_check_hostname=true",
 		},

@@ -49,7 +49,7 @@ func (d *Database) SQLAlchemyURL(a Account) string {
 		}
 	}
 	set("unix_socket", s.socket)
-	// PyMySQL uses TLS if it gets any of these options, and verifies the server if it gets a CA.
+	// PyMySQL requires TLS if it gets any of these options, and verifies the server if it gets a CA.
 	if mode := s.tlsMode(); mode >= required || d.usedTLS.Load() {
 		files := s.tlsFiles()
 		set("ssl_cert", files.Cert)
@@ -62,6 +62,8 @@ func (d *Database) SQLAlchemyURL(a Account) string {
 			set("ssl_ca", files.CA)
 			set("ssl_capath", s.tls.caDirs)
 		}
+	} else if s.tls.mode == disabled { // without options, it uses TLS if the server offers it
+		set("ssl_disabled", "true")
 	}
 	return s.prefix(scheme, a) + s.address() + s.pathAndQuery([]string{options.Encode()})
 }
