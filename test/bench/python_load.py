@@ -12,8 +12,6 @@ from contextlib import contextmanager
 from typing import NamedTuple, get_type_hints
 from urllib.parse import urlsplit
 
-import fencekv
-
 Operation = Callable[[str], object]
 
 
@@ -31,6 +29,8 @@ class Plan(NamedTuple):
 
 @contextmanager
 def on_fencekv(plan: Plan) -> Iterator[Operation]:
+    import fencekv  # not at the top, because etcd's client runs on an older Python
+
     kv = fencekv.Client(plan.leader)
     if plan.kind == "fenced write":
         with kv.lock(plan.prefix, ttl=60) as lease:

@@ -12,12 +12,13 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 )
 
 // If this fails, a Celery worker that follows the guide undoes a good change when it stops or replaces a process.
 func TestCelery(t *testing.T) {
 	t.Parallel()
-	python := pythonWith(t, "celery")
+	python := counterparts.PythonWithLibraries(t)
 	s := newConfigService(t, startConfigNode(t))
 	guide, err := os.ReadFile("../../docs/develop/python.md")
 	s.check(err)

@@ -65,12 +65,12 @@ func TestClientsGetTheDocument(t *testing.T) {
 		}
 	}
 	for language, command := range map[string][]string{
-		"Python":     {counterparts.Python(t), "-B", "-c", pythonReader},
+		"Python":     {"python3", "-B", "-c", pythonReader},
 		"JavaScript": counterparts.JavaScript(t).Eval(javaScriptReader),
 	} {
 		t.Run(language, func(t *testing.T) {
 			if _, err := exec.LookPath(command[0]); err != nil {
-				t.Skip("needs Python and Node.js: apt-get install python3 nodejs")
+				t.Skip("needs Python 3.15 and Node.js 26")
 			}
 			program := process(t, command[0], append(command[1:], args...)...)
 			program.Env = append(program.Environ(), "PYTHONPATH=../../clients/python/src")
@@ -100,8 +100,8 @@ func checkDocuments(t *testing.T, program *exec.Cmd, want []any) {
 
 // If this fails, a typed export is the same document only to the TOML library that fencekv itself uses.
 func TestPythonReadsTheSameTOML(t *testing.T) {
-	if process(t, counterparts.Python(t), "-c", "import tomllib").Run() != nil {
-		t.Skip("needs Python 3.11: apt-get install python3")
+	if _, err := exec.LookPath("python3"); err != nil {
+		t.Skip("needs Python 3.15")
 	}
 	node, dir := harness.Start(t, 1).Nodes[0].Endpoint(), t.TempDir()
 	file, export := filepath.Join(dir, "file.toml"), filepath.Join(dir, "export.toml")
@@ -115,7 +115,7 @@ func TestPythonReadsTheSameTOML(t *testing.T) {
 				t.Fatalf("%v\n%s", err, output)
 			}
 		}
-		output, err := process(t, counterparts.Python(t), "-X", "utf8", "../kit/documents/print_toml.py", file, export).CombinedOutput()
+		output, err := process(t, "python3", "-X", "utf8", "../kit/documents/print_toml.py", file, export).CombinedOutput()
 		want, got, _ := strings.Cut(strings.TrimSpace(string(output)), "\n")
 		if diff := gocmp.Diff(want, got); err != nil || diff != "" {
 			t.Errorf("%v (-want +got):\n%s", err, diff)

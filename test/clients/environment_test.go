@@ -66,7 +66,7 @@ for await (const event of Client.fromEnv().watch({ prefix: "app/js", after: revi
 		binary := os.Getenv(harness.BinaryVariable)
 		for name, words := range map[string][]string{
 			"command line": {binary, "lock", "app/cli", "--", binary, "put", "app/cli", "v"},
-			"Python":       {counterparts.Python(t), "-B", "-c", inPython},
+			"Python":       {"python3", "-B", "-c", inPython},
 			"JavaScript":   counterparts.JavaScript(t).Eval(inJavaScript),
 		} {
 			t.Run(name, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 	"github.com/fencekv/fencekv/test/kit/harness"
 	"github.com/fencekv/fencekv/test/kit/page"
 )
@@ -28,14 +29,10 @@ func TestFixtures(t *testing.T) {
 }
 
 func tryPytest(t *testing.T, text string) {
-	pythons := []string{"python3", "/usr/bin/python3"}
-	usable := slices.IndexFunc(pythons, func(python string) bool { return exec.Command(python, "-c", "import pytest").Run() == nil })
+	python := counterparts.PythonWithLibraries(t)
 	source, err := filepath.Abs("../../clients/python/src")
 	if err != nil {
 		t.Fatal(err)
-	}
-	if usable < 0 {
-		t.Skip("needs pytest: apt-get install python3-pytest")
 	}
 	p := nodeProject{t, t.TempDir()}
 	for _, block := range page.Blocks(text) {
@@ -48,14 +45,14 @@ func tryPytest(t *testing.T, text string) {
 	p.write("test_loaded.py", "def test_loaded(kv):\n    assert kv.get('cfg/web/size').text == '4'\n")
 	p.write("web.yaml", "size: 4\n")
 	p.write("web.target.yaml", "fencekvTarget: 1\nprefix: cfg/web/\nsource: web.yaml\n")
-	line := strings.Replace(page.Code(text, "sh")[0], "pytest", pythons[usable]+" -B -m pytest", 1)
+	line := strings.Replace(page.Code(text, "sh")[0], "pytest", python+" -B -m pytest", 1)
 	pytest := exec.Command("sh", "-c", line)
 	pytest.Dir = p.dir
 	pytest.Env = append(os.Environ(), "PYTHONPATH="+source, "PYTEST_DISABLE_PLUGIN_AUTOLOAD=1")
 	driveFixture(t, pytest, "2 passed, 1 xfailed")
 
 	// An IDE runs one file from any folder, with the user's own variables.
-	ide := exec.Command(pythons[usable], "-B", "-m", "pytest", filepath.Join(p.dir, "test_report.py"))
+	ide := exec.Command(python, "-B", "-m", "pytest", filepath.Join(p.dir, "test_report.py"))
 	ide.Dir = t.TempDir()
 	ide.Env = slices.Concat(pytest.Env, []string{"FENCEKV_LOGIN_TOKEN_FILE=expired", "FENCEKV_CACERT=elsewhere.pem"})
 	driveFixture(t, ide, "1 passed")

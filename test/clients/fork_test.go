@@ -4,18 +4,18 @@ package clients
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // If this fails, each worker of gunicorn with gevent and --preload runs its master's loops. It then
 // applies changes that are held back, and keeps a dead master's locks.
 func TestPythonForkWithGevent(t *testing.T) {
-	python := pythonWith(t, "gevent")
+	python := counterparts.PythonWithLibraries(t)
 	node := harness.Start(t, 1).Nodes[0]
 	harness.Await(t, "cluster level 4", func() bool { return node.Status(t).Level >= 4 })
 	output := drive(t, clientProgram(t, []string{"FENCEKV_ADDR=" + node.URL}, []string{python, "-B", "consumers/fork.py"}))
@@ -39,15 +39,4 @@ func TestPythonThreadsComeFromOnePlace(t *testing.T) {
 			t.Errorf("%s makes a thread. Use _fork.thread", file)
 		}
 	}
-}
-
-func pythonWith(t *testing.T, module string) string {
-	t.Helper()
-	for _, program := range []string{"/usr/bin/python3", "python3"} {
-		if exec.Command(program, "-c", "import "+module).Run() == nil {
-			return program
-		}
-	}
-	t.Skipf("needs %s: apt-get install python3-%[1]s", module)
-	return ""
 }

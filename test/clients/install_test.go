@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 )
 
 // If this fails, the command in docs/develop/javascript.md doesn't install the client from a git URL, or
@@ -37,7 +39,7 @@ func TestJavaScriptInstallsFromGit(t *testing.T) {
 // If this fails, the command in docs/develop/python.md doesn't install the client from a git URL.
 func TestPythonInstallsFromGit(t *testing.T) {
 	t.Parallel()
-	tools, project := pythonWithTools(t), t.TempDir()
+	tools, project := counterparts.PythonWithLibraries(t), t.TempDir()
 	runIn(t, project, tools, "-m", "pip", "--isolated", "install", "--no-index", "--no-build-isolation", "--no-cache-dir",
 		"--target", ".", gitSource(t, "develop/python.md"))
 	runIn(t, project, tools, "-S", "-c", "import fencekv; fencekv.Client('localhost:8700'); open('fencekv/py.typed')")

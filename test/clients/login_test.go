@@ -93,7 +93,7 @@ func TestLoginAgain(t *testing.T) {
 	harness.Decode[wire.AccessChanged](t, node.Send(t, "POST", wire.RouteAccess, nil, change))
 	programs := map[string][]string{
 		"shell":  {binary, "lock", "shell/held", "--", "sh", "-c", shellWorkload, binary},
-		"python": {counterparts.Python(t), "-B", "-c", pythonWorkload},
+		"python": {"python3", "-B", "-c", pythonWorkload},
 		"js":     counterparts.JavaScript(t).Eval(javaScriptWorkload),
 	}
 	var running sync.WaitGroup
@@ -131,7 +131,7 @@ func TestLoginWithFunction(t *testing.T) {
 	}))
 	token := i.Token("job", time.Now().Add(time.Hour), map[string]any{"groups": strings.Repeat("g", 47<<10)})
 	for name, program := range map[string][]string{
-		"python": {counterparts.Python(t), "-B", "-c", `import concurrent.futures, fencekv, os, time, unittest
+		"python": {"python3", "-B", "-c", `import concurrent.futures, fencekv, os, time, unittest
 kv = fencekv.Client(login_token=lambda: tokens[0])
 for tokens in [], [None], [""], ["hidden word"], ["hidden" * 11000]:
     with unittest.TestCase().assertRaisesRegex(fencekv.UnavailableError, "token can't be read(?!.*hidden)"):

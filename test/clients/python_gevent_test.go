@@ -6,13 +6,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // If this fails, a service with gevent fails each check if its handler starts a subprocess, or stops
 // altogether when the client writes to a blocked log.
 func TestPythonBlocksNothingWithGevent(t *testing.T) {
-	python := pythonWith(t, "gevent")
+	python := counterparts.PythonWithLibraries(t)
 	node := harness.Start(t, 1).Nodes[0]
 	harness.Await(t, "cluster level 4", func() bool { return node.Status(t).Level >= 4 })
 	// Each story fails by itself unless its consumer gets healthy.

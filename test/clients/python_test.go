@@ -21,7 +21,7 @@ import (
 // stories run against the wheel, in an environment that has nothing else.
 func TestPython(t *testing.T) {
 	const source = "../../clients/python"
-	tools, dir := pythonWithTools(t), t.TempDir()
+	tools, dir := counterparts.PythonWithLibraries(t), t.TempDir()
 	if err := os.CopyFS(dir+"/source", os.DirFS(source)); err != nil { // a build leaves files behind
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func TestPython(t *testing.T) {
 		return drive(t, cmd)
 	}
 	installed := dir + "/venv/bin/python"
-	run(t, counterparts.Python(t), "-m", "venv", "--without-pip", "venv")
+	run(t, "python3", "-m", "venv", "--without-pip", "venv")
 	packages := strings.TrimSpace(run(t, installed, "-c", "import site; print(site.getsitepackages()[0])"))
 	run(t, tools, "-m", "build", "--wheel", "--no-isolation", "--outdir", "wheels", "source")
 	run(t, tools, "-m", "pip", "--isolated", "install", "--no-index", "--find-links", "wheels", "--target", packages, "fencekv")
@@ -69,16 +69,4 @@ func TestPython(t *testing.T) {
 			"def size() -> int: return fencekv.Client().config(['a/'], check=len).current"
 		run(t, "env", "PYTHONPATH="+packages, tools, "-m", "mypy", "--strict", "-c", user)
 	})
-}
-
-// pythonWithTools returns a Python that can build, install and check a package.
-func pythonWithTools(t *testing.T) string {
-	t.Helper()
-	for _, program := range []string{"python3", "/usr/bin/python3"} {
-		if exec.Command(program, "-c", "import build, mypy, setuptools, pip, wheel").Run() == nil {
-			return program
-		}
-	}
-	t.Skip("needs Python's tools: apt-get install mypy python3-build python3-pip python3-setuptools python3-wheel")
-	return ""
 }

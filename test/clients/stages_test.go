@@ -48,7 +48,7 @@ func startConsumer(t *testing.T, language string, env ...string) *consumer {
 }
 
 func pythonProgram(t *testing.T, env []string, args ...string) *exec.Cmd {
-	return clientProgram(t, env, append([]string{counterparts.Python(t), "-B"}, args...))
+	return clientProgram(t, env, append([]string{"python3", "-B"}, args...))
 }
 
 func scriptProgram(t *testing.T, env []string, args ...string) *exec.Cmd {
@@ -58,7 +58,7 @@ func scriptProgram(t *testing.T, env []string, args ...string) *exec.Cmd {
 // clientProgram returns a command that ends with the test.
 func clientProgram(t *testing.T, env, words []string) *exec.Cmd {
 	if _, err := exec.LookPath(words[0]); err != nil {
-		t.Skip("needs Python and Node.js: apt-get install python3 nodejs")
+		t.Skip("needs Python 3.15 and Node.js 26")
 	}
 	cmd := process(t, words[0], words[1:]...)
 	cmd.Env = slices.Concat(withoutSettings(), []string{"PYTHONPATH=../../clients/python/src"}, env)

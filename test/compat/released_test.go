@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 	"github.com/fencekv/fencekv/test/kit/page"
 )
 
@@ -117,7 +118,9 @@ func goTest(t *testing.T, source, pkg, pattern string) {
 		gone = append(gone, b.tests...)
 	}
 	command := exec.Command("go", "test", "-count=1", "-vet=off", "-timeout=20m", "-run", pattern, "-skip", anyOf(gone))
-	command.Dir, command.Env = filepath.Join(source, pkg), append(os.Environ(), "CGO_ENABLED=0", goFlags())
+	// The release's tests look for Python's libraries with the python3 in the PATH. Nobody would see them skip.
+	programs := "PATH=" + filepath.Dir(counterparts.PythonWithLibraries(t)) + ":" + os.Getenv("PATH")
+	command.Dir, command.Env = filepath.Join(source, pkg), append(os.Environ(), "CGO_ENABLED=0", goFlags(), programs)
 	if output, err := command.CombinedOutput(); err != nil || bytes.Contains(output, []byte("no tests to run")) {
 		t.Errorf("the tests of %s in %s: %v\n%s", Last().Version, pkg, err, output)
 	}

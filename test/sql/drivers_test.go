@@ -10,31 +10,34 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 	"github.com/jackc/pgx/v5"
 )
 
 const (
-	python      = "/usr/bin/python3"                             // finds Debian's packages
 	nodePath    = "NODE_PATH=../../bin/node-pg/usr/share/nodejs" // .ci/run unpacks node-pg there
 	jdbcJar     = "/usr/share/java/postgresql.jar"
 	addHost     = "application_name_add_host = 1"
 	alwaysReset = "server_reset_query_always = 1"
 )
 
+// python is empty if its libraries are missing. skipIfMissing then says how to install them.
+var python, _ = counterparts.PythonTool("python3")
+
 // driver is a program that knows nothing about locks. It writes each line of its input to the report,
 // and prints the SQLSTATE.
 type driver struct {
 	line      []string
-	installed []string // a command that fails if the driver is missing
+	installed []string // a command that fails if the driver is missing. Those for Python are pinned, and have none
 	format    string   // of a line of input
 }
 
 var drivers = map[string]driver{
 	"psql":       {[]string{"psql", "-Xq"}, []string{"psql", "--version"}, "UPDATE reports SET body = '%s'; \\echo :SQLSTATE\n"},
-	"psycopg2":   {[]string{python, "testdata/with_psycopg2.py"}, []string{python, "-c", "import psycopg2"}, "%s\n"},
-	"Django":     {[]string{python, "testdata/with_django.py"}, []string{python, "-c", "import psycopg2, django"}, "%s\n"},
-	"asyncpg":    {[]string{python, "testdata/with_asyncpg.py"}, []string{python, "-c", "import asyncpg"}, "%s\n"},
-	"SQLAlchemy": {[]string{python, "testdata/with_sqlalchemy.py"}, []string{python, "-c", "import psycopg2, sqlalchemy"}, "%s\n"},
+	"psycopg2":   {[]string{python, "testdata/with_psycopg2.py"}, nil, "%s\n"},
+	"Django":     {[]string{python, "testdata/with_django.py"}, nil, "%s\n"},
+	"asyncpg":    {[]string{python, "testdata/with_asyncpg.py"}, nil, "%s\n"},
+	"SQLAlchemy": {[]string{python, "testdata/with_sqlalchemy.py"}, nil, "%s\n"},
 	"node-pg":    {[]string{"env", nodePath, "node", "testdata/with_node.cjs"}, []string{"env", nodePath, "node", "-e", "require('pg')"}, "%s\n"},
 	"pgx":        {[]string{os.Args[0], "with-pgx"}, []string{"true"}, "%s\n"},
 	"JDBC": {
@@ -57,6 +60,10 @@ func writeWithPgx() {
 }
 
 func (d driver) skipIfMissing(t *testing.T) {
+	if d.line[0] == python {
+		counterparts.PythonWithLibraries(t)
+		return
+	}
 	if err := exec.Command(d.installed[0], d.installed[1:]...).Run(); err != nil {
 		t.Skipf("not installed: %q: %v", d.installed, err)
 	}

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/mysqlguard"
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
@@ -82,11 +83,7 @@ func mariaOptionFiles(t *testing.T, m *maria) {
 // accepts a server that it should not trust.
 func TestMySQLURLs(t *testing.T) {
 	t.Parallel()
-	for _, module := range []string{"pymysql", "sqlalchemy"} {
-		if _, err := os.Stat("/usr/lib/python3/dist-packages/" + module); err != nil {
-			t.Skip("needs apt-get install python3-pymysql python3-sqlalchemy")
-		}
-	}
+	python := counterparts.PythonWithLibraries(t)
 	server := startMaria(t)
 	ca, otherCA := serveTLS(t, server)
 	m := newMaria(t, server)
@@ -102,11 +99,12 @@ func TestMySQLURLs(t *testing.T) {
 	}
 	const program = "testdata/mysql/with_sqlalchemy.py"
 	for _, c := range [][3]string{
-		{"mysql+pymysql://NAMED?charset=utf8mb4", "{url}", "plain"},
+		{"mysql+pymysql://NAMED?charset=utf8mb4", "{url}", "encrypted"}, // PyMySQL's default, also on a socket
+		{"mysql+pymysql://NAMED?ssl_disabled=true", "{url}", "plain"},
 		{"mysql+pymysql://NAMED?ssl_ca=OURS", "{url}", "encrypted"},
 		{"mysql+pymysql://NAMED?ssl_capath=" + hashedDir(t, ca), "{sqlalchemy_url}", "encrypted"},
 		{"mysql+pymysql://UNNAMED?ssl-mode=VERIFY_CA&ssl-ca=OURS", "{url}", "encrypted"},
-		{"mysql://SHOP@/SHOP?socket=SOCKET", "{sqlalchemy_url}", "plain"},
+		{"mysql://SHOP@/SHOP?socket=SOCKET", "{sqlalchemy_url}", "encrypted"},
 		{"mysql://NAMED", "{sqlalchemy_url}", "encrypted"},
 		{"mysql://NAMED?ssl-mode=DISABLED", "{sqlalchemy_url}", "plain"},
 		{"jdbc:mysql://ADDRESS/SHOP?user=SHOP&sslMode=REQUIRED&serverTimezone=UTC", "{sqlalchemy_url}", "encrypted"},

@@ -17,10 +17,10 @@ import (
 
 // If this fails, an unmodified program can't write under the lock, or commits after it has lost it.
 func mariaDrivers(t *testing.T, m *maria) {
-	jar := jdbcDriver(t)
-	for _, path := range append(strings.Split(jar, ":"), "/usr/lib/python3/dist-packages/pymysql") {
+	python, jar := counterparts.PythonWithLibraries(t), jdbcDriver(t)
+	for path := range strings.SplitSeq(jar, ":") {
 		if _, err := os.Stat(path); err != nil {
-			t.Skip("needs apt-get install libmariadb-java python3-pymysql")
+			t.Skip("needs apt-get install libmariadb-java")
 		}
 	}
 	for name, line := range map[string][]string{
@@ -28,7 +28,7 @@ func mariaDrivers(t *testing.T, m *maria) {
 		"PyMySQL": {"--mysql-env", "DATABASE_URL={url}", "--", python, "testdata/mysql/write.py"},
 		"JDBC": {
 			"--mysql-env", "JDBC_URL=" + jdbcScheme + m.address + "/" + m.name + "?user={user}&password={password}",
-			"--", counterparts.Chosen(t, "java").Program("java"), "-XX:TieredStopAtLevel=1", "-cp", jar, "testdata/mysql/Write.java",
+			"--", "java", "-XX:TieredStopAtLevel=1", "-cp", jar, "testdata/mysql/Write.java",
 		},
 	} {
 		line = append(append([]string{"lock", m.name, "--ttl=1h", "--on-lost=keep", "--mysql"}, line...), "UPDATE reports SET body = '"+name+"'")

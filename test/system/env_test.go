@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 	"github.com/fencekv/fencekv/test/kit/seed"
 )
 
@@ -47,12 +48,15 @@ func TestExportedEnvInOtherPrograms(t *testing.T) {
 	for name, argv := range map[string][]string{
 		"sh":   {"sh", "-c", shell},
 		"bash": {"bash", "-c", shell},
-		"python-dotenv": {"/usr/bin/python3", "-X", "utf8", "-c", `import sys, dotenv
+		"python-dotenv": {"python3", "-X", "utf8", "-c", `import sys, dotenv
 for name, value in dotenv.dotenv_values(sys.argv[1]).items(): print(name + "=" + value, end="\0")`},
 		"Node.js": {"node", "-e", `for (const [name, value] of Object.entries(process.env)) process.stdout.write(name + "=" + value + "\0")`, "--env-file"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			if argv[0] == "python3" {
+				argv[0] = counterparts.PythonWithLibraries(t)
+			}
 			want := valuesForEnv()
 			maps.DeleteFunc(want, func(key string, v tree.Value) bool {
 				if strings.HasSuffix(name, "sh") {

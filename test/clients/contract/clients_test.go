@@ -59,12 +59,11 @@ func TestGoOverLinks(t *testing.T) {
 }
 
 func TestPython(t *testing.T) {
-	python := counterparts.Python(t)
-	if _, err := exec.LookPath(python); err != nil {
-		t.Skip("needs Python: apt-get install python3")
+	if _, err := exec.LookPath("python3"); err != nil {
+		t.Skip("needs Python 3.15")
 	}
 	t.Setenv("PYTHONPATH", pythonSource)
-	runProgram(t, python, "-B", "adapter.py")
+	runProgram(t, "python3", "-B", "adapter.py")
 }
 
 func TestJavaScript(t *testing.T) {

@@ -3,8 +3,6 @@
 It prints the library's version. No library gets an address to report to.
 """
 
-from __future__ import annotations
-
 import importlib.metadata
 import sys
 import tempfile

@@ -1,10 +1,8 @@
 """Prints what Python reads in each TOML file, with its types, on one line."""
 
-import importlib
 import pprint
 import sys
-
-tomllib = importlib.import_module("tomllib")  # the type checker knows only what Python 3.9 has
+import tomllib
 
 for name in sys.argv[1:]:
     with open(name, "rb") as file:

@@ -4,7 +4,7 @@ import sys
 
 import sqlalchemy
 
-engine = sqlalchemy.create_engine("postgresql://")
+engine = sqlalchemy.create_engine("postgresql+psycopg2://")
 for line in sys.stdin:
     try:
         with engine.begin() as db:

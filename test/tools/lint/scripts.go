@@ -10,12 +10,14 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 )
 
 // scriptCheck is a tool that takes the names of files as its last arguments.
 type scriptCheck struct {
 	tool       string
-	debian     string // the package that has the tool
+	debian     string // the package that has the tool. Without one, it is among the pinned tools for Python
 	args       string
 	extensions []string
 	skips      func(name string) bool // may be nil
@@ -25,7 +27,7 @@ var scriptChecks = []scriptCheck{
 	{tool: "shellcheck", debian: "shellcheck", args: "--format=gcc --external-sources", extensions: []string{".sh"}},
 	{
 		// E203 contradicts the formatter Black.
-		tool: "flake8", debian: "flake8", args: "--isolated --max-line-length=100 --extend-ignore=E203",
+		tool: "flake8", args: "--isolated --max-line-length=100 --extend-ignore=E203",
 		extensions: []string{".py"},
 	},
 	{
@@ -33,7 +35,7 @@ var scriptChecks = []scriptCheck{
 		extensions: []string{".js", ".cjs", ".mjs"},
 	},
 	{
-		tool: "mypy", debian: "mypy", args: "--config-file=test/tools/lint/mypy.ini", extensions: []string{".py"},
+		tool: "mypy", args: "--config-file=test/tools/lint/mypy.ini", extensions: []string{".py"},
 		// TestPython checks the types of the whole client.
 		skips: func(name string) bool { return isTest(name) || strings.HasPrefix(name, "clients/python/src/") },
 	},
@@ -58,15 +60,26 @@ func checkScripts(t tree) error {
 }
 
 func (c scriptCheck) run(t tree) error {
-	if _, err := exec.LookPath(c.tool); err != nil {
-		return fmt.Errorf("%s was not found. Install it: apt-get install %s", c.tool, c.debian)
+	program, err := c.find()
+	if err != nil {
+		return err
 	}
 	files := c.files(t)
 	fmt.Printf("%s on %d files\n", c.tool, len(files))
 	if len(files) == 0 {
 		return nil
 	}
-	return t.run(c.tool, ".", slices.Concat([]string{c.tool}, strings.Fields(c.args), files)...)
+	return t.run(c.tool, ".", slices.Concat([]string{program}, strings.Fields(c.args), files)...)
+}
+
+func (c scriptCheck) find() (string, error) {
+	if c.debian == "" {
+		return counterparts.PythonTool(c.tool)
+	}
+	if _, err := exec.LookPath(c.tool); err != nil {
+		return "", fmt.Errorf("%s was not found. Install it: apt-get install %s", c.tool, c.debian)
+	}
+	return c.tool, nil
 }
 
 func (c scriptCheck) files(t tree) (files []string) {

@@ -32,7 +32,7 @@ var clientKinds = []clientKind{
 	{"go-links", links, goCommand},
 	{"go-http1", http1, goCommand},
 	{"go-http2", http2, goCommand},
-	{"python", http1, func(t *testing.T) []string { return []string{counterparts.Python(t), "-B", "driver.py"} }},
+	{"python", http1, func(*testing.T) []string { return []string{"python3", "-B", "driver.py"} }},
 	{"javascript", http1, func(t *testing.T) []string { return counterparts.JavaScript(t).Run("driver.mjs") }},
 	{"java", http1, func(t *testing.T) []string { return jvm.Client(t).Compile(t, "Driver.java").Command("Driver").Args }},
 }
