@@ -1,7 +1,5 @@
 """The API for asyncio. It runs the blocking client in threads, and has none of its rules."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import math
@@ -12,7 +10,7 @@ from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iter
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import suppress
 from functools import partial, wraps
-from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
+from typing import Any, Concatenate, ParamSpec, TypeVar, cast, overload
 
 from . import _exit
 from ._async_config import AsyncConfig
@@ -29,10 +27,7 @@ from ._register import Registration
 from ._types import Event, Tree
 from ._watch import Watch
 
-if TYPE_CHECKING:  # Python 3.9 lacks these
-    from typing_extensions import Concatenate, ParamSpec
-
-    _P = ParamSpec("_P")
+_P = ParamSpec("_P")
 _T = TypeVar("_T")
 
 _MAX_CALLS = 64  # of one client at once; the others wait for their turn
@@ -139,13 +134,19 @@ async def _consume(
         await Job[None]().start(close, in_new_thread).linger()
 
 
+def _in_running_loop(function: Callable[[_T], object]) -> Callable[[_T], object]:
+    """Return a function for any thread, which has the running loop call the given one."""
+    loop = asyncio.get_running_loop()
+    return lambda argument: loop.call_soon_threadsafe(function, argument)
+
+
 def _has_left_orderly(reader: asyncio.Task[Any] | None) -> bool:
     """Report whether a task has closed its follower without a failure, or was cancelled."""
     if reader is None or reader is asyncio.current_task():
         return _exit.is_caller_orderly()
     if reader.done():
         return reader.cancelled()
-    return bool(getattr(reader, "cancelling", int)())  # from Python 3.11 on
+    return reader.cancelling() > 0
 
 
 class AsyncLease:
@@ -385,7 +386,7 @@ class AsyncClient:
         on_error: Callable[[Error], object] | None = None,
     ) -> AsyncRegistration:
         """Like Client.register, but on_error runs in the event loop. Use it with async with."""
-        report = on_error and partial(asyncio.get_running_loop().call_soon_threadsafe, on_error)
+        report = on_error and _in_running_loop(on_error)
         return AsyncRegistration(
             self._blocking.register(
                 name, value, ttl=ttl, content_type=content_type, on_error=report

@@ -1,7 +1,5 @@
 """The file from which a program starts while the store gives it no configuration."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

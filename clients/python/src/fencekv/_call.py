@@ -1,7 +1,5 @@
 """A call of the HTTP API, how it is encoded, and its answer."""
 
-from __future__ import annotations
-
 import enum
 import json
 import re

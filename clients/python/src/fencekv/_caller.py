@@ -1,7 +1,5 @@
 """A call with all its tries, and whether it was applied. See client/DESIGN.md for the reasons."""
 
-from __future__ import annotations
-
 import math
 import os
 import random

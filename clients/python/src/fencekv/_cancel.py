@@ -1,7 +1,5 @@
 """Lets one thread interrupt the call of another. The call handles that as it handles Ctrl-C."""
 
-from __future__ import annotations
-
 import _socket
 import os
 import socket

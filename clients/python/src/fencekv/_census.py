@@ -1,7 +1,5 @@
 """Which cluster may grant locks. client/census.go has the same rules."""
 
-from __future__ import annotations
-
 import math
 import queue
 import time

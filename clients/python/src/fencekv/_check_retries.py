@@ -1,7 +1,5 @@
 """When a Config repeats a failed check. client/DESIGN.md has the rules, which all clients share."""
 
-from __future__ import annotations
-
 import time
 
 from ._caller import backoff

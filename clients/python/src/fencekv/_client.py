@@ -1,7 +1,5 @@
 """The client: its settings, its reads, and the way to locks and watches."""
 
-from __future__ import annotations
-
 import inspect
 import json
 import os

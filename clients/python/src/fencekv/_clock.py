@@ -4,9 +4,6 @@ Each thread has its own. Between two readings it advances by little more than th
 thread has announced. Never count a lease with it, because the store's time doesn't stop.
 """
 
-from __future__ import annotations
-
-import socket
 import threading
 import time
 from collections.abc import Callable
@@ -45,7 +42,7 @@ def announce(seconds: float) -> float:
 def time_until(deadline: float) -> float:
     left = deadline - now()
     if left <= 0:
-        raise socket.timeout("timed out")
+        raise TimeoutError("timed out")
     return left
 
 
@@ -55,7 +52,7 @@ def wait(deadline: float, attempt: Callable[[float], _T]) -> _T:
         left = time_until(deadline)
         try:
             return attempt(announce(min(left, max(left / 8, _MIN_SLICE))))
-        except socket.timeout as error:
+        except TimeoutError as error:
             if error.errno:  # the system has given up on the connection
                 raise
         finally:

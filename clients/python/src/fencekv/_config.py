@@ -1,7 +1,5 @@
 """A program's configuration, which a thread keeps up to date."""
 
-from __future__ import annotations
-
 import inspect
 import json
 import os

@@ -1,7 +1,5 @@
 """A follower that reports to rollouts, and takes part in their stages. The store decides all."""
 
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Callable, Generator

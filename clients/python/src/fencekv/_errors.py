@@ -1,7 +1,5 @@
 """The exceptions. Each passes its arguments on to Exception, so that it can be pickled."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from ._types import Request

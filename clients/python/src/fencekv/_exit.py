@@ -1,11 +1,8 @@
 """Tells an orderly end of a program from a crash. Only a crash may undo a rollout."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import dis
-import gc
 import signal
 import sys
 import threading
@@ -49,7 +46,7 @@ def at_exit(end: Callable[[bool], None]) -> Callable[[], None]:
     launchers = _multiprocessing_frames()
 
     def run() -> None:
-        error = sys.exc_info()[1] or getattr(sys, "last_value", None) or _Exit.uncaught()
+        error = sys.exc_info()[1] or getattr(sys, "last_exc", None) or _Exit.uncaught()
         codes = [frame.f_locals.get("exitcode") for frame in launchers]
         end(is_orderly(error) and all(code in _ORDERLY_CODES for code in codes))
 
@@ -66,14 +63,14 @@ def at_exit(end: Callable[[bool], None]) -> Callable[[], None]:
 
 def may_have_been_told_to_stop() -> bool:
     """Report False at the exit if there was certainly neither a SIGTERM nor a Ctrl-C."""
-    interrupted = isinstance(getattr(sys, "last_value", None), KeyboardInterrupt)
+    interrupted = isinstance(getattr(sys, "last_exc", None), KeyboardInterrupt)
     return interrupted or Sigterm.received or Sigterm.unobserved_handler() is not None
 
 
 def _multiprocessing_frames() -> list[FrameType]:
     """Return the calls that run a child of multiprocessing, if this is one.
 
-    Newer Pythons catch its exception before the exit, and only their variables show the failure.
+    They catch its exception before the exit, so only their variables show the failure.
     """
     if "multiprocessing.process" not in sys.modules:
         return []
@@ -83,16 +80,7 @@ def _multiprocessing_frames() -> list[FrameType]:
 
 
 def _main_frame() -> FrameType | None:
-    main = threading.main_thread()
-    # Python 3.11 deadlocks if it collects a socket in this call while another thread starts.
-    was_enabled = gc.isenabled()
-    if was_enabled:
-        gc.disable()
-    try:
-        return sys._current_frames().get(main.ident or 0)
-    finally:
-        if was_enabled:
-            gc.enable()
+    return sys._current_frames().get(threading.main_thread().ident or 0)
 
 
 class _Exit:

@@ -1,9 +1,6 @@
 """Why a try has failed, and whether it may have taken effect."""
 
-from __future__ import annotations
-
 import json
-import socket
 from http.client import HTTPResponse
 from typing import Any
 
@@ -35,7 +32,7 @@ class Failure(Exception):
         super().__init__(f"{endpoint.url}: {why}")
         self.silent = silent  # no node has responded
         # The connection was closed or refused. To try again costs no node any work.
-        self.down = silent and not isinstance(why, (socket.timeout, TimeoutError))
+        self.down = silent and not isinstance(why, TimeoutError)
         self.endpoint = endpoint
         self.retry = retry  # another try is useful
         self.lasting = lasting  # it is not useful at this endpoint, but may be at another one

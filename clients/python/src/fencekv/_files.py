@@ -1,7 +1,5 @@
 """Shares the process's limit of open files, so that a renewal always gets a connection."""
 
-from __future__ import annotations
-
 import enum
 import errno
 import os

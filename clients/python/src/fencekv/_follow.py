@@ -1,7 +1,5 @@
 """The current keys under a prefix, from reads and watches."""
 
-from __future__ import annotations
-
 import math
 import os
 import queue

@@ -5,8 +5,6 @@ and each child gets a copy of it. So every thread of the client comes from threa
 halt_if_inherited after each wait.
 """
 
-from __future__ import annotations
-
 import _socket
 import os
 import socket

@@ -4,8 +4,6 @@ The child would inherit the check's locks without its thread. If the check is im
 driver, for example, the child would hang forever when it imports that driver.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 import threading

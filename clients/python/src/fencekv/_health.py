@@ -1,7 +1,5 @@
 """The rules of the health check, as in client/health.go. They read no clock and call nothing."""
 
-from __future__ import annotations
-
 import math
 from enum import Enum, auto
 

@@ -1,7 +1,5 @@
 """Runs the health check of a consumer, and combines it with what the program says."""
 
-from __future__ import annotations
-
 import queue
 import threading
 import time
@@ -67,7 +65,7 @@ class HealthCheck:
             self._news.put(None)
         elif said["state"] == "healthy":
             self._started = True
-            # Newer Pythons can give a thread its starter's context, which may be a request's.
+            # Python can give a thread its starter's context, which may be a request's.
             Context().run(_fork.thread(self._run, "fencekv health").start)
 
     def stop(self) -> None:

@@ -1,7 +1,5 @@
 """Calls the function that a program has passed as its health check."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import os

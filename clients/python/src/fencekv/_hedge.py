@@ -1,7 +1,5 @@
 """Calls that must get through soon, and may arrive twice. client/hedge.go has the same rules."""
 
-from __future__ import annotations
-
 import math
 import queue
 import time

@@ -1,7 +1,5 @@
 """What the calls about the history of a tree and about policies return."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, Literal
 

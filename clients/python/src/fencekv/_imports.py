@@ -4,8 +4,6 @@ Servers such as gunicorn and Celery import a program, and then fork. A health ch
 would open a connection that all their workers share.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import Any
@@ -20,7 +18,7 @@ def are_running() -> bool:
 
 def _running() -> frozenset[str]:
     # A module has a lock from the import of its parent packages until its own last line.
-    # Since Python 3.15, a traceback that the program keeps also keeps the released lock alive.
+    # A traceback that the program keeps also keeps the released lock alive.
     locks: dict[str, Any] = getattr(sys.modules.get("_frozen_importlib"), "_module_locks", {})
     return frozenset(name for name, lock in locks.copy().items() if getattr(lock(), "count", 0))
 

@@ -1,7 +1,5 @@
 """Taking a lock, and keeping its lease."""
 
-from __future__ import annotations
-
 import math
 import os
 import time

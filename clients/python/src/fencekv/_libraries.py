@@ -8,8 +8,6 @@ This imports none of them, and touches only what the call itself has opened. Onl
 that, so a wrapper notes it for the others.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import inspect

@@ -4,8 +4,6 @@ The client's threads relay their messages. A call of the program writes its own,
 filters may need the thread-locals of that call.
 """
 
-from __future__ import annotations
-
 import atexit
 import logging
 import os

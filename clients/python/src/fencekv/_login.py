@@ -1,7 +1,5 @@
 """The secret that a try sends: a fixed one, one from a file, or that of a login."""
 
-from __future__ import annotations
-
 import codecs
 import os
 import re

@@ -10,8 +10,6 @@ are those of internal/sys/lookup:
 4. An answer replaces those addresses, however late it is.
 """
 
-from __future__ import annotations
-
 import copy
 import ipaddress
 import math
@@ -32,7 +30,7 @@ _CANCEL_POLL = 0.1
 _NO_SUCH_NAME = socket.EAI_NONAME, getattr(socket, "EAI_NODATA", socket.EAI_NONAME)
 
 
-class SlowLookup(socket.timeout):
+class SlowLookup(TimeoutError):
     """A lookup has not ended in time. It continues."""
 
 

@@ -1,10 +1,7 @@
 """One try of a call: which node gets it, and what its response says about the cluster."""
 
-from __future__ import annotations
-
 import json
 import math
-import socket
 import ssl
 import time
 from collections.abc import Callable, Iterator
@@ -267,7 +264,7 @@ class Nodes:
             return
         # A consumer's node may only be busy, so it stays until another one has responded.
         if not call.kind.is_patient or endpoint != self.home:
-            why = socket.timeout("timed out")
+            why = TimeoutError("timed out")
             failure = Failure(endpoint, why, retry=True, received=True, silent=True)
             self._note_fault(call, failure)
             self.switch_from(endpoint, failure)
@@ -277,7 +274,7 @@ class Nodes:
     def _abandon(self, call: Call, connection: Connection, error: BaseException) -> None:
         """Close the connection of a failed try, unless a follower's read may only be slow."""
         is_read = call.kind.is_patient and call.lane is Lane.CALL and not call.copy
-        if is_read and isinstance(error, socket.timeout):
+        if is_read and isinstance(error, TimeoutError):
             drain = partial(self._drain, call, connection, connection.receive)
             with suppress(RuntimeError):  # no thread starts while the program exits
                 _fork.thread(drain).start()
@@ -305,7 +302,7 @@ class Nodes:
     def _read(self, connection: Connection, response: HTTPResponse) -> bytes:
         body = bytearray()
         try:
-            # Read small parts, because Python 3.9 allocates as much as it is asked for.
+            # Read small parts, because without a length, read allocates all that it is asked for.
             while len(body) <= _MAX_ANSWER and (part := response.read(64 << 10)):
                 body += part
             # With a limit, read doesn't complain if the body ends early.

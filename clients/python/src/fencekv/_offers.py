@@ -1,7 +1,5 @@
 """Asks the store which configuration a consumer may run. The node merges and admits."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import math

@@ -1,7 +1,5 @@
 """The ways of a client to its endpoints. It opens the connections that they ask for."""
 
-from __future__ import annotations
-
 import os
 import socket
 import ssl
@@ -102,7 +100,7 @@ class Pool:
         try:
             _fork.keep_from_children(secure)
             shake_hands(secure, end, _cancel.check)
-        except (socket.timeout, _cancel.Cancelled):
+        except (TimeoutError, _cancel.Cancelled):
             self._leave_handshake(demand, secure, dialed_at)
             raise
         except BaseException:

@@ -1,7 +1,5 @@
 """Brings the events of a blocking watch to an event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import os

@@ -1,7 +1,5 @@
 """A key that stays listed for as long as the program runs."""
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import math

@@ -1,10 +1,7 @@
 """Passes messages to code that may block, such as a log whose reader hangs."""
 
-from __future__ import annotations
-
 import contextvars
 import queue
-import sys
 import threading
 import time
 import traceback
@@ -72,10 +69,9 @@ class Relay:
             _fork.halt_if_inherited()
 
     def _start(self) -> None:
-        if not sys.is_finalizing():  # older Pythons would wait forever for the thread
-            with suppress(RuntimeError):  # no thread starts while the program exits
-                _fork.thread(self._run, "fencekv messages").start()
-                return
+        with suppress(RuntimeError):  # no thread starts while the program exits
+            _fork.thread(self._run, "fencekv messages").start()
+            return
         self._run()
 
     def _run(self) -> None:

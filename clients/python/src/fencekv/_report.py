@@ -1,7 +1,5 @@
 """What a consumer tells rollouts about itself."""
 
-from __future__ import annotations
-
 import json
 import secrets
 import time

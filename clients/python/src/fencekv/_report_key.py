@@ -1,7 +1,5 @@
 """The key that holds a consumer's report."""
 
-from __future__ import annotations
-
 import math
 import queue
 import time

@@ -1,7 +1,5 @@
 """The lease of a report. A thread renews it, so that no put can make a renewal late."""
 
-from __future__ import annotations
-
 import queue
 from collections.abc import Callable
 from contextlib import suppress

@@ -3,8 +3,6 @@
 Its parser is made for email, and takes over a third of a call in the benchmark's row python-read.
 """
 
-from __future__ import annotations
-
 import re
 from http.client import HTTPMessage, HTTPResponse
 from typing import Any

@@ -1,7 +1,5 @@
 """The rules for retries. client/DESIGN.md has the reasons, and test/clients/contract the cases."""
 
-from __future__ import annotations
-
 from typing import Literal, NamedTuple
 
 from ._call import Call

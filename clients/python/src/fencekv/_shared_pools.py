@@ -7,8 +7,6 @@ check has used. It closes nothing, because that would end the parent's session, 
 Most libraries have no public way to do that.
 """
 
-from __future__ import annotations
-
 import os
 import weakref
 from collections.abc import Callable

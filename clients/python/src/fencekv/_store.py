@@ -1,7 +1,5 @@
 """Which store a client belongs to. client/DESIGN.md gives the reasons for the rules."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from ._transport import Endpoint

@@ -4,8 +4,6 @@ Each new connection costs a node a TLS handshake. So a fleet that answers slowne
 connections can keep a cluster down.
 """
 
-from __future__ import annotations
-
 import enum
 import math
 import random

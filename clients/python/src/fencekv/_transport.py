@@ -1,7 +1,5 @@
 """Connections with deadlines, and TLS. Nothing here sends a request twice."""
 
-from __future__ import annotations
-
 import http.client
 import io
 import ipaddress
@@ -13,16 +11,16 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, Literal, NamedTuple, Optional, Union, cast
+from typing import Any, Literal, NamedTuple, cast
 from urllib.parse import urlsplit
 
 from . import _cancel, _clock, _fork
 from ._files import Lane
 from ._response import Response
 
-File = Optional[Union[str, "os.PathLike[str]"]]
+File = str | os.PathLike[str] | None
 # Calls that share connections. A new connection is one whose handshake has outlasted its call.
-Group = Union[Lane, Literal["patient", "new"]]
+Group = Lane | Literal["patient", "new"]
 
 NETWORK_ERRORS = (OSError, http.client.HTTPException)
 HANDSHAKE_POLL = 0.05
@@ -113,7 +111,7 @@ class _TimedSocket(io.RawIOBase):
         while True:
             try:
                 return self._finish(partial(self._receive, buffer))
-            except socket.timeout as error:
+            except TimeoutError as error:
                 if error.errno or (later := next(self.extensions, None)) is None:
                     raise
             self.deadline = later

@@ -1,7 +1,5 @@
 """The brake for registrations that are not listed. client/internal/turns has the reasons."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

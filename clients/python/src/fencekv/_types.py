@@ -1,7 +1,5 @@
 """The values that calls take and return."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """The changes under a prefix, read from one stream after the other."""
 
-from __future__ import annotations
-
 import json
 import time
 from http.client import HTTPResponse

@@ -1,7 +1,5 @@
 """Decides whether a connection is opened, kept or retired. client/DESIGN.md has the reasons."""
 
-from __future__ import annotations
-
 import enum
 import math
 import ssl

@@ -1,7 +1,5 @@
 """The writes, which a client and a lease have in common."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterable, Mapping
 from numbers import Number

@@ -6,8 +6,6 @@ with kv.lock("reports/daily") as lease, postgres.register(lease, connect) as nam
         cursor.execute("UPDATE reports SET body = 'done'")
 """
 
-from __future__ import annotations
-
 import os
 import re
 import threading
