@@ -129,6 +129,11 @@ final class OnPostgres extends OnAnyDatabase {
       var inPages = new JdbcTemplate(same);
       inPages.setFetchSize(10);
       expect(rows, inPages.queryForList("DELETE FROM others RETURNING id").size());
+      try (var query = c.createStatement()) {
+        query.setFetchSize(10);
+        expect("22012", state(() -> query.execute("SELECT 1 / 0")));
+        expect(10, query.getFetchSize());
+      }
       execute(c, "VACUUM others");
 
       c.setAutoCommit(false);

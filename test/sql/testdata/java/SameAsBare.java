@@ -21,6 +21,7 @@ final class SameAsBare extends Worker {
   private static final String INSERT = "INSERT INTO @.items (id) VALUES (nextval('@.starts'))";
 
   private final List<Object> results = new ArrayList<>();
+  private DataSource source;
   private Connection connection;
   private String schema;
 
@@ -71,7 +72,8 @@ final class SameAsBare extends Worker {
     }
   }
 
-  private String observe(DataSource source, String inSchema, Step step) throws SQLException {
+  private String observe(DataSource from, String inSchema, Step step) throws SQLException {
+    source = from;
     schema = inSchema;
     results.clear();
     try (Connection opened = source.getConnection()) {
@@ -114,7 +116,9 @@ final class SameAsBare extends Worker {
       for (int i = 0; i < 6; i++) { // until the driver prepares it in the server
         query.executeQuery().close();
       }
-      send("ALTER TABLE @.items ADD more int");
+      try (Connection other = source.getConnection()) { // the driver would notice its own ALTER
+        results.add(state(() -> execute(other, sql("ALTER TABLE @.items ADD more int"))));
+      }
       results.add(query.executeQuery().getMetaData().getColumnCount());
     }
   }

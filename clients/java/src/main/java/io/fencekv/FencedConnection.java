@@ -103,8 +103,22 @@ final class FencedConnection {
         beforeStatement.run();
       }
       String sql = Sql.takesSql(name, args) ? (String) args[0] : prepared;
-      Object result = loan.interceptor().intercept(name, args, sql, () -> forward(method, args));
+      Object result = loan.interceptor().intercept(name, args, sql, invocation(method, args));
       return wrapResult(method.getReturnType(), result, proxy, sql);
+    }
+
+    private SqlGuard.Invocation invocation(Method method, Object[] args) {
+      return new SqlGuard.Invocation() {
+        @Override
+        public Object target() {
+          return target;
+        }
+
+        @Override
+        public Object run() throws SQLException {
+          return forward(method, args);
+        }
+      };
     }
 
     private Object forward(Method method, Object[] args) throws SQLException {

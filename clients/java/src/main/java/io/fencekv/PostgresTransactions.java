@@ -88,15 +88,12 @@ final class PostgresTransactions implements SqlGuard.Interceptor {
     }
   }
 
-  /**
-   * Gives an auto-commit statement its own transaction. The driver stays in its mode, because it
-   * would otherwise fetch results through a cursor, which the commit closes.
-   */
+  /** Gives an auto-commit statement its own transaction. The driver stays in its mode. */
   private Object executeAlone(String sql, SqlGuard.Invocation call) throws SQLException {
     Object result;
     try {
       Sql.send(connection, "BEGIN; " + setLocal);
-      result = call.run();
+      result = runWithoutCursor(call);
     } catch (BatchUpdateException e) {
       rollBack(e);
       throw allFailed(e);
@@ -115,6 +112,19 @@ final class PostgresTransactions implements SqlGuard.Interceptor {
     }
     Sql.send(connection, "COMMIT");
     return result;
+  }
+
+  /** In a transaction, a fetch size makes the driver use a cursor, which the commit would close. */
+  @SuppressWarnings("try")
+  private static Object runWithoutCursor(SqlGuard.Invocation call) throws SQLException {
+    if (!(call.target() instanceof Statement statement) || statement.getFetchSize() == 0) {
+      return call.run();
+    }
+    int fetchSize = statement.getFetchSize();
+    statement.setFetchSize(0);
+    try (Sql.Finally restore = () -> statement.setFetchSize(fetchSize)) {
+      return call.run();
+    }
   }
 
   /** Recognizes statements such as VACUUM. In a script, others may have run before. */

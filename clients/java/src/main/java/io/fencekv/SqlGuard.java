@@ -34,6 +34,9 @@ interface SqlGuard {
 
   /** One call to the driver. */
   interface Invocation {
+    /** Returns the connection, statement or result that gets the call. */
+    Object target();
+
     Object run() throws SQLException;
   }
 }
