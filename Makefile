@@ -24,9 +24,9 @@ JAR_DATE := 2000-01-01T00:00:00Z
 JAR_LICENSE := clients/java/LICENSE
 JAR_VERSION = $(shell sed -n 's|^  <version>\(.*\)</version>|\1|p' clients/java/pom.xml)
 
-jar: ## the Java client, in bin/; needs a JDK of version 17 or later
+jar: ## the Java client, in bin/; needs JDK 25
 	rm -rf '$(JAR).d' && mkdir -p '$(JAR).d/classes/META-INF'
-	javac --release 17 -encoding UTF-8 -g -Xlint:all $(JAVACFLAGS) -d '$(JAR).d/classes' $$(find clients/java/src/main -name '*.java' | LC_ALL=C sort)
+	javac --release 25 -g -Xlint:all $(JAVACFLAGS) -d '$(JAR).d/classes' $$(find clients/java/src/main -name '*.java' | LC_ALL=C sort)
 	cp '$(JAR_LICENSE)' '$(JAR).d/classes/META-INF/LICENSE'
 	printf 'Implementation-Title: fencekv\nImplementation-Version: %s\nCreated-By: make\n' '$(JAR_VERSION)' >'$(JAR).d/manifest'
 	jar --create --file '$(JAR)' --date $(JAR_DATE) --manifest '$(JAR).d/manifest' -C '$(JAR).d/classes' .
@@ -46,11 +46,9 @@ WITH_BINARY = FENCEKV_BINARY='$(or $(FENCEKV_BINARY),$(CURDIR)/$(BIN))'
 TEST_FLAGS = -vet=off -toolexec 'env GOGC=400' $(if $(COUNT),-count=$(COUNT))
 PLAIN_TEST = $(WITH_BINARY) $(GO) test -timeout 20m $(TEST_FLAGS)
 
-# Go 1.26 gives all timers of a synctest bubble one context in the race detector, which crashes if two
-# threads use it at once (go.dev/issue/78156). So each package runs its goroutines on one thread.
 # Unless the caller names a binary, the nodes and commands of scripts have the race detector, too.
 # The timeout is for all tests of a package together, and the detector multiplies their work.
-RACE_TEST = CGO_ENABLED=1 FENCEKV_TEST_PROCESSES=1 $(GO) test -timeout 60m $(TEST_FLAGS) -race -cpu 1
+RACE_TEST = CGO_ENABLED=1 FENCEKV_TEST_PROCESSES=1 $(GO) test -timeout 60m $(TEST_FLAGS) -race
 GO_TEST = $(if $(RACE),$(RACE_TEST),$(PLAIN_TEST))
 
 # The slowest packages start first.
@@ -117,7 +115,7 @@ bench-peers: build bin/etcd bin/nats-server bin/fencekv-fleet ## fencekv against
 bench-clients: jar ## etcd's clients for the JavaScript and Java rows of bench-peers; needs npm and Maven
 	npm install --prefix bin/bench-clients --no-audit --no-fund --ignore-scripts etcd3@1.1.2
 	mvn --batch-mode --quiet --file test/bench/jetcd.xml -DoutputDirectory='$(CURDIR)/bin/bench-clients/jars' \
-		org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
+		org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies
 	javac -cp '$(JAR):bin/bench-clients/jars/*' -d bin/bench-clients test/bench/JavaLoad.java
 
 measure = cd test/bench && $(GO) build -o ../../bin/fencekv-bench . && ../../bin/fencekv-bench $(1) -reports ../../bin/bench \

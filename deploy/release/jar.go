@@ -22,7 +22,7 @@ func (r release) jar() ([]byte, error) {
 	build := exec.Command("make", "jar", "JAR="+jar, "JAR_VERSION="+r.version, "JAR_DATE="+r.date.Format(time.RFC3339),
 		"JAR_LICENSE="+filepath.Join(stage, "LICENSE"), "JAVACFLAGS=")
 	if _, err := output(build); err != nil {
-		return nil, fmt.Errorf("build the Java client, which needs a JDK of version 17 or later: %w", err)
+		return nil, fmt.Errorf("build the Java client, which needs JDK 25: %w", err)
 	}
 	return os.ReadFile(jar)
 }

@@ -40,7 +40,7 @@ func (r release) starter() ([]byte, error) {
 	build := exec.Command("mvn", "--batch-mode", "--quiet", "--file", stage,
 		"-Dproject.build.outputTimestamp="+r.date.Format(time.RFC3339), "package")
 	if log, err := build.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("build the Spring Boot starter, which needs Maven: %w\n%s", err, log)
+		return nil, fmt.Errorf("build the Spring Boot starter, which needs Maven 3.10: %w\n%s", err, log)
 	}
 	return os.ReadFile(filepath.Join(stage, "spring-boot", "target", r.starterName()))
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/fencekv/fencekv/test/kit/jvm"
 )
 
-// Before Java 24, a virtual thread that blocks inside a monitor keeps its carrier. If this fails, a few
-// such threads can stop an application, while its lease is still renewed.
+// Renewals and the checks of a lease enter monitors. If this fails, a slow node or a slow listener can hold
+// them up there.
 func TestJavaMonitors(t *testing.T) {
 	t.Parallel()
 	sources, err := filepath.Glob("../../clients/java/src/main/java/io/fencekv/*.java")

@@ -11,7 +11,6 @@ import (
 
 	"github.com/fencekv/fencekv/cmd/fencekv/pgguard"
 	"github.com/fencekv/fencekv/test/kit/counterparts"
-	"github.com/fencekv/fencekv/test/kit/jvm"
 )
 
 // javaOutput runs a JVM that must succeed, and returns its lines.
@@ -27,23 +26,15 @@ func javaOutput(s *stage, url string, line []string) []string {
 	return strings.FieldsFunc(string(output), func(r rune) bool { return r == '\n' })
 }
 
-// If this fails, an application with virtual threads hangs under its lease. Later versions of Java
-// would hide that, and Debian's driver blocks inside its own monitors.
+// If this fails, virtual threads don't get their lease, or keep their carrier while they wait under it.
 func TestJavaVirtualThreads(t *testing.T) {
 	t.Parallel()
-	java, driver := counterparts.Need(t, "java-21"), counterparts.Need(t, "pgjdbc-42.7")
-	classes := javaClasses(t)
-	if counterparts.Chosen(t, "pgjdbc") == nil {
-		classes = slices.Concat(jvm.ClassPath(driver.Jars), classes)
-	}
-	line := classes.Command("-Djdk.virtualThreadScheduler.maxPoolSize=1", "VirtualThreads").Args
-	line[0] = java.Program("java")
+	line := javaClasses(t).Command("-Djdk.virtualThreadScheduler.maxPoolSize=1", "VirtualThreads").Args
 	for _, perTransaction := range []bool{false, true} {
 		s := unprotectedStage(t, newDatabase(t))
 		s.owner.must(pgguard.Rule{Lock: daily, PerTransaction: perTransaction}.Protect("reports"))
-		versions := javaOutput(s, javaURL(s.place), line)
-		java.Met(t, versions[0])
-		driver.Met(t, versions[1])
+		driverVersion := javaOutput(s, javaURL(s.place), line)[0]
+		counterparts.Chosen(t, "pgjdbc").Met(t, driverVersion)
 		s.checkReport("empty!!!!!!")
 	}
 }

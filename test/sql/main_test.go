@@ -48,16 +48,13 @@ func TestMain(m *testing.M) {
 			os.Unsetenv(name)
 		}
 	}
-	for _, kind := range []string{"java", "postgresql"} { // for the commands that run under a lock
-		chosen, err := counterparts.Choice(kind)
-		if err != nil {
-			panic(err)
-		}
-		if chosen != nil {
-			os.Setenv("PATH", chosen.Bin+":"+os.Getenv("PATH"))
-		}
+	chosen, err := counterparts.Choice("postgresql")
+	if err != nil {
+		panic(err)
 	}
-	var err error
+	if chosen != nil { // for the commands that run under a lock
+		os.Setenv("PATH", chosen.Bin+":"+os.Getenv("PATH"))
+	}
 	if sharedDir, err = os.MkdirTemp("", "fencesql"); err != nil {
 		panic(err)
 	}

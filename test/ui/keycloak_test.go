@@ -35,7 +35,7 @@ func startKeycloak(t *testing.T, pin *counterparts.Counterpart) string {
 	check(t, err)
 	defer log.Close()
 	server := exec.Command(filepath.Join(home, "bin", "kc.sh"), "start-dev", "--http-host", host, "--http-port", port, "--cache", "local", "--db", "dev-mem")
-	server.Env = append(os.Environ(), "JAVA="+counterparts.Chosen(t, "java").Program("java"), "JAVA_OPTS_APPEND=-XX:TieredStopAtLevel=1",
+	server.Env = append(os.Environ(), "JAVA=java", "JAVA_OPTS_APPEND=-XX:TieredStopAtLevel=1",
 		"KC_BOOTSTRAP_ADMIN_USERNAME=admin", "KC_BOOTSTRAP_ADMIN_PASSWORD=admin")
 	server.Stdout, server.Stderr, server.SysProcAttr = log, log, local.ChildAttributes()
 	check(t, server.Start())
@@ -90,11 +90,10 @@ func newRealm(t *testing.T, pin *counterparts.Counterpart, clientJSON string) st
 		server = startKeycloak(t, pin)
 	}
 	var info struct {
-		SystemInfo struct{ Version, JavaVersion string }
+		SystemInfo struct{ Version string }
 	}
 	check(t, json.Unmarshal(askKeycloak(t, server, "GET", "serverinfo", nil), &info))
 	pin.Met(t, info.SystemInfo.Version)
-	counterparts.Chosen(t, "java").Met(t, info.SystemInfo.JavaVersion)
 
 	type object = map[string]any
 	client := object{"secret": clientSecret}

@@ -4,7 +4,7 @@
 // A test that needs one version calls [Need]. A test that works with any version calls [Chosen], and
 // uses the machine's own program unless the environment chooses a pin:
 //
-//	FENCEKV_WITH='mysql-8.4 java-21' go test .
+//	FENCEKV_WITH='mysql-8.4 connector-j-9' go test .
 package counterparts
 
 import (
@@ -99,7 +99,7 @@ func Choice(kind string) (*Counterpart, error) {
 	return chosen, nil
 }
 
-// Need returns the counterpart with a name such as "java-21". If it is missing, the test skips,
+// Need returns the counterpart with a name such as "zod-4". If it is missing, the test skips,
 // or fails if [Variable] chooses it.
 func Need(t testing.TB, name string) *Counterpart {
 	t.Helper()

@@ -54,7 +54,7 @@ func (m machine) expect(script, argument string, code int, text string) {
 // If this fails, tests use half an installation, or a contributor without micromamba can't run them.
 func TestInstall(t *testing.T) {
 	m := newMachine(t)
-	pin, err := named("java-21")
+	pin, err := named("postgresql-18")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,10 +65,10 @@ func TestInstall(t *testing.T) {
 			t.Errorf("found %v, %v, want it in %s", found, err, bin)
 		}
 	}
-	m.expect("./install", "java-2", 2, "There is no pin")
-	m.add("javac", "echo javac 21.0.1")
+	m.expect("./install", "postgresql-1", 2, "There is no pin")
+	m.add("postgres", "echo postgres 18.1")
 	expectIn(m.dir)
-	m.add("javac", "echo javac 17.0.21")
+	m.add("postgres", "echo postgres 15.18")
 	m.expect("./install", pin.Name, 1, "Install micromamba")
 
 	const makePrefix = `while [ "$1" != --prefix ]; do shift; done; mkdir "$2"` // fails for a leftover
@@ -86,14 +86,14 @@ func TestInstall(t *testing.T) {
 // If this fails, a row passes although its tests failed, or never used its program.
 func TestMatrix(t *testing.T) {
 	m := newMachine(t)
-	m.expect("./matrix", "nod", 2, "There is no row")
-	m.expect("./matrix", "node", 1, "node-24 is missing")
-	m.add("node", "echo v24.1.0")
-	const meet = `echo 24.1.0 >"$FENCEKV_TEST_MET/$FENCEKV_WITH"`
+	m.expect("./matrix", "bu", 2, "There is no row")
+	m.expect("./matrix", "bun", 1, "bun-1.5 is missing")
+	m.add("bun", "echo 1.5.0")
+	const meet = `echo 1.5.0 >"$FENCEKV_TEST_MET/$FENCEKV_WITH"`
 	m.add("go", meet)
-	m.expect("./matrix", "node", 0, "node 24.1.0")
+	m.expect("./matrix", "bun", 0, "bun 1.5.0")
 	m.add("go", meet+"; exit 1")
-	m.expect("./matrix", "node", 1, "FAILED")
+	m.expect("./matrix", "bun", 1, "FAILED")
 	m.add("go", "")
-	m.expect("./matrix", "node", 1, "no test met node-24")
+	m.expect("./matrix", "bun", 1, "no test met bun-1.5")
 }

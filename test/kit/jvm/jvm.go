@@ -1,5 +1,5 @@
-// Package jvm compiles and starts the Java programs of tests, with the JDK and Debian's libraries.
-// The environment can choose another JDK, as package counterparts describes.
+// Package jvm compiles and starts the Java programs of tests, with the JDK of the PATH and Debian's
+// libraries.
 package jvm
 
 import (
@@ -17,7 +17,10 @@ import (
 	"github.com/fencekv/fencekv/test/kit/counterparts"
 )
 
-const clientSources = "clients/java/src/main/java"
+const (
+	clientSources = "clients/java/src/main/java"
+	release       = "25"
+)
 
 // quickStart has the flags for a JVM that runs for seconds on a busy machine.
 var quickStart = []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData"}
@@ -25,46 +28,23 @@ var quickStart = []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-U
 // compiling keeps parallel tests from compiling the same sources at once.
 var compiling sync.Mutex
 
-var chosenJDK = sync.OnceValues(func() (*counterparts.Counterpart, error) { return counterparts.Choice("java") })
-
-var hasJDK = sync.OnceValue(func() bool { return exec.Command(program("javac"), "--release", "17", "--version").Run() == nil })
-
-// version is what the JVM of [ClassPath.Command] says of itself.
-var version = sync.OnceValues(func() ([]byte, error) { return ClassPath{"."}.Command("--version").Output() })
-
-// program returns a program of the chosen JDK, or else of the PATH.
-func program(name string) string {
-	jdk, _ := chosenJDK() // checkChoice reports the error
-	return jdk.Program(name)
-}
-
-// checkChoice fails the test if the environment chooses another JDK than the one that runs.
-func checkChoice(t testing.TB) {
-	t.Helper()
-	if jdk := counterparts.Chosen(t, "java"); jdk != nil {
-		reported, err := version()
-		if err != nil {
-			t.Fatal(err)
-		}
-		jdk.Met(t, string(reported))
-	}
-}
+var hasJDK = sync.OnceValue(func() bool { return exec.Command("javac", "--release", release, "--version").Run() == nil })
 
 // ClassPath lists folders of classes and jars.
 type ClassPath []string
 
 // Client compiles the Java client. It returns its classes and the jars of /usr/share/java with the
-// given names, such as "postgresql". It skips the test if the JDK or a jar is missing.
-// A chosen driver for PostgreSQL replaces Debian's.
+// given names, such as "HikariCP". It skips the test if the JDK or a jar is missing.
+// "postgresql" is the pinned driver, because Debian's can't abort a connection on Java 25.
 func Client(t testing.TB, jars ...string) ClassPath {
 	t.Helper()
-	if counterparts.Chosen(t, "java") == nil && !hasJDK() {
-		t.Skip("needs a JDK of version 17 or later")
+	if !hasJDK() {
+		t.Skip("needs JDK " + release)
 	}
 	var libraries ClassPath
 	for _, name := range jars {
-		if driver := counterparts.Chosen(t, "pgjdbc"); driver != nil && name == "postgresql" {
-			libraries = append(libraries, driver.Jars...)
+		if name == "postgresql" {
+			libraries = append(libraries, counterparts.Need(t, "pgjdbc-42.7").Jars...)
 			continue
 		}
 		jar, err := filepath.EvalSymlinks("/usr/share/java/" + name + ".jar")
@@ -80,7 +60,6 @@ func Client(t testing.TB, jars ...string) ClassPath {
 // the test. The classes stay in the user's cache directory, so the same sources are compiled only once.
 func (p ClassPath) Compile(t testing.TB, sources ...string) ClassPath {
 	t.Helper()
-	checkChoice(t)
 	compiling.Lock()
 	defer compiling.Unlock()
 	cache, err := os.UserCacheDir()
@@ -97,19 +76,19 @@ func (p ClassPath) Compile(t testing.TB, sources ...string) ClassPath {
 // Command returns a command that runs java. The arguments are further flags of the JVM, the main
 // class and its arguments.
 func (p ClassPath) Command(args ...string) *exec.Cmd {
-	return exec.Command(program("java"), slices.Concat(quickStart, []string{"-ea", "-cp", p.String()}, args)...)
+	return exec.Command("java", slices.Concat(quickStart, []string{"-ea", "-cp", p.String()}, args)...)
 }
 
 func (p ClassPath) String() string { return strings.Join(p, string(filepath.ListSeparator)) }
 
 func (p ClassPath) compile(cache string, sources []string) (string, error) {
 	// The manifests of Debian's jars name optional jars, which -Xlint:path would miss.
-	args := []string{"--release", "17", "-encoding", "UTF-8", "-proc:none", "-Xlint:all,-path", "-Werror", "-cp", p.String()}
+	args := []string{"--release", release, "-proc:none", "-Xlint:all,-path", "-Werror", "-cp", p.String()}
 	for _, flag := range quickStart {
 		args = append(args, "-J"+flag)
 	}
 	digest := sha256.New()
-	fmt.Fprintln(digest, program("javac"), args)
+	fmt.Fprintln(digest, args)
 	for _, source := range sources {
 		err := filepath.WalkDir(source, func(name string, _ fs.DirEntry, err error) error {
 			if err != nil || filepath.Ext(name) != ".java" {
@@ -130,7 +109,7 @@ func (p ClassPath) compile(cache string, sources []string) (string, error) {
 	}
 	unfinished := fmt.Sprintf("%s.%d", classes, os.Getpid())
 	defer os.RemoveAll(unfinished)
-	if output, err := exec.Command(program("javac"), append(args, "-d", unfinished)...).CombinedOutput(); err != nil {
+	if output, err := exec.Command("javac", append(args, "-d", unfinished)...).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("javac: %w\n%s", err, output)
 	}
 	if err := os.Rename(unfinished, classes); !exists(classes) { // another package may have been quicker

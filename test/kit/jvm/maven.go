@@ -12,10 +12,6 @@ import (
 const mavenProject = `<project><modelVersion>4.0.0</modelVersion><groupId>test</groupId><artifactId>all</artifactId>
 	<version>0</version><packaging>pom</packaging><modules><module>%s</module></modules></project>`
 
-// mavenPath is the PATH before a test adds a pinned JDK. That one lacks the certificates that the machine
-// trusts, so Maven could download nothing through a company's mirror.
-var mavenPath = os.Getenv("PATH")
-
 // BuildStarter copies the client, the Spring Boot starter and further Maven projects from the source tree into
 // dir, and builds them there. A warning is an error. Nothing is installed into the user's repository.
 func BuildStarter(source, dir string, projects ...string) error {
@@ -31,7 +27,7 @@ func BuildStarter(source, dir string, projects ...string) error {
 	}
 	build := exec.Command("sh", "-ec", "rm -rf ./*/*/target; mvn --batch-mode --quiet -Dmaven.compiler.failOnWarning package")
 	build.Dir = dir
-	build.Env = append(os.Environ(), "PATH="+mavenPath, "MAVEN_OPTS="+os.Getenv("MAVEN_OPTS")+" "+strings.Join(quickStart, " "))
+	build.Env = append(os.Environ(), "MAVEN_OPTS="+os.Getenv("MAVEN_OPTS")+" "+strings.Join(quickStart, " "))
 	if output, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("mvn: %w\n%s", err, output)
 	}

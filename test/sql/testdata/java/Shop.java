@@ -45,7 +45,7 @@ public class Shop {
     return manager;
   }
 
-  /** Makes the proxy by hand, because Debian's Spring can't load a Configuration on Java 17. */
+  /** Makes the proxy by hand, because Debian's Spring can't load a Configuration on Java 25. */
   @Bean
   Service service(PlatformTransactionManager manager) {
     var proxy = new ProxyFactory(new Service() {

@@ -16,7 +16,6 @@ final class VirtualThreads extends Worker {
 
   public static void main(String[] args) throws Exception {
     var driver = DriverManager.getDriver(URL);
-    System.out.println(Runtime.version());
     System.out.println(driver.getMajorVersion() + "." + driver.getMinorVersion());
     new VirtualThreads().run();
   }
@@ -29,8 +28,7 @@ final class VirtualThreads extends Worker {
   }
 
   private void writeBehind(Lease lease, String obstacle) throws Exception {
-    var threads = // the tests are compiled for Java 17
-        (ExecutorService) Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
+    ExecutorService threads = Executors.newVirtualThreadPerTaskExecutor();
     DataSource fenced = LeaseAwareDataSource.of(plain);
     try (Connection blocker = plain.getConnection()) {
       blocker.setAutoCommit(false);

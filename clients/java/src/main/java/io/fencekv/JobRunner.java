@@ -158,8 +158,6 @@ final class JobRunner {
       return false;
     } catch (IllegalStateException e) {
       return true;
-    } catch (SecurityException e) {
-      return false;
     }
   }
 

@@ -89,12 +89,8 @@ final class PostgresPoolers {
   }
 
   private static String describeProcess() {
-    try {
-      ProcessHandle process = ProcessHandle.current();
-      return process.pid() + " " + process.info().startInstant().map(String::valueOf).orElse("");
-    } catch (SecurityException e) {
-      return UUID.randomUUID().toString();
-    }
+    ProcessHandle process = ProcessHandle.current();
+    return process.pid() + " " + process.info().startInstant().map(String::valueOf).orElse("");
   }
 
   private static boolean followsAndRestores(Connection connection, String before)

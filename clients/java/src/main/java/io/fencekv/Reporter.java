@@ -32,7 +32,7 @@ final class Reporter {
   Reporter(Caller caller, Tasks tasks, List<String> prefixes, String name, HealthOptions health) {
     this.caller = caller;
     this.tasks = tasks;
-    this.key = "rollouts/" + prefixes.get(prefixes.size() - 1) + "@consumers/" + UUID.randomUUID();
+    this.key = "rollouts/" + prefixes.getLast() + "@consumers/" + UUID.randomUUID();
     for (String prefix : prefixes) {
       if (!prefix.endsWith("/") || key.startsWith(prefix)) {
         throw new IllegalArgumentException(

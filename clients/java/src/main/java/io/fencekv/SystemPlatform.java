@@ -95,12 +95,9 @@ class SystemPlatform implements Platform {
   private static Thread startThread(String name, Runnable task) {
     var thread = new OwnThread(task, "fencekv " + Text.printable(name));
     thread.setDaemon(true);
-    // Since Java 19, a thread that inherits no thread locals gets the system's class loader. In a
-    // jar of Spring Boot, that finds none of the program's classes.
-    ClassLoader loader = Thread.currentThread().getContextClassLoader();
-    if (thread.getContextClassLoader() != loader) { // a security manager may forbid the change
-      thread.setContextClassLoader(loader);
-    }
+    // A thread that inherits no thread locals gets the system's class loader. In a jar of Spring
+    // Boot, that finds none of the program's classes.
+    thread.setContextClassLoader(Thread.currentThread().getContextClassLoader());
     thread.start();
     return thread;
   }

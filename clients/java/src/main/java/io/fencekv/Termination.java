@@ -20,18 +20,14 @@ final class Termination {
 
   /** Reports whether the JDK's handler of these signals is running the shutdown hooks. */
   static boolean isUnderWay() {
-    try {
-      return Thread.getAllStackTraces().values().stream().anyMatch(stack ->
-          has(stack, "java.lang.Terminator") && has(stack, "java.lang.ApplicationShutdownHooks"));
-    } catch (SecurityException e) {
-      return false;
-    }
+    return Thread.getAllStackTraces().values().stream().anyMatch(stack ->
+        has(stack, "java.lang.Terminator") && has(stack, "java.lang.ApplicationShutdownHooks"));
   }
 
   void register() {
     try {
       Runtime.getRuntime().addShutdownHook(hook);
-    } catch (IllegalStateException | SecurityException e) {
+    } catch (IllegalStateException e) {
       Log.warn("a consumer that is not closed will count as crashed", e);
     }
   }
@@ -39,8 +35,8 @@ final class Termination {
   void cancel() {
     try {
       Runtime.getRuntime().removeShutdownHook(hook);
-    } catch (IllegalStateException | SecurityException e) {
-      // The JVM is ending, or the hook was never added.
+    } catch (IllegalStateException e) {
+      // The JVM is ending.
     }
   }
 

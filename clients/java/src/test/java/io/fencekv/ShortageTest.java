@@ -77,8 +77,7 @@ class ShortageTest extends Story {
     atListener.set(-1);
     lease.onLost(measure);
     Remote.await(() -> renewer.getState() == Thread.State.TIMED_WAITING);
-    @SuppressWarnings("deprecation") // Java 17 has no threadId
-    long atWait = threads.getThreadAllocatedBytes(renewer.getId());
+    long atWait = threads.getThreadAllocatedBytes(renewer.threadId());
     host.pass(Duration.ofHours(1));
     Remote.await(() -> atListener.get() >= 0);
     assertEquals(atWait, atListener.get());

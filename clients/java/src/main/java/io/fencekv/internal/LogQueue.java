@@ -35,7 +35,7 @@ public final class LogQueue {
       var thread = new Thread(writer, Thread.currentThread().getName());
       thread.setDaemon(true);
       thread.start();
-    } catch (OutOfMemoryError | SecurityException e) { // the message may explain the shortage
+    } catch (OutOfMemoryError e) { // the message may explain the shortage
       runQuietly(message);
       return;
     }

@@ -69,7 +69,7 @@ final class ImportLocation extends ConfigDataResource {
   Optional<String> makeCacheFolder() {
     try {
       Optional<Path> folder = settings.cacheFolder();
-      if (folder.isPresent() && !Files.isDirectory(folder.get())) { // Java 17 may refuse a link
+      if (folder.isPresent()) {
         Files.createDirectories(folder.get());
       }
       return Optional.empty();
