@@ -11,8 +11,8 @@ import { checkNotEmpty, checkRollbackTarget, optionsIn } from "./lib/conditions.
 import { Config } from "./lib/config.js";
 import { consume } from "./lib/consumer.js";
 import { documentsOf, parseDocument } from "./lib/document.js";
-import { encode, jsonOf, latin1, pathOf, post, randomId, storeIdOf } from "./lib/encoding.js";
-import { merge, textOf } from "./lib/encoding.js";
+import { encode, jsonOf, latin1, pathOf, post, randomId } from "./lib/encoding.js";
+import { storeIdOf, textOf } from "./lib/encoding.js";
 import { checkNoOptions, errorOf, invalid, LockLostError } from "./lib/errors.js";
 import { Follower } from "./lib/follow.js";
 import { healthOptionsOf } from "./lib/healthcheck.js";
@@ -269,7 +269,7 @@ export class Client {
   // A lease ends only once, so a release needs no base.
   async release({ resource, leaseId }, options) {
     const request = post(pathOf("release", resource), { leaseId });
-    return this.#write(request, { requestId: await randomId(), ...options });
+    return this.#write(request, { requestId: randomId(), ...options });
   }
 
   async revoke(resource, ...rest) {
@@ -353,7 +353,7 @@ export class Client {
   }
 
   async #reporter(prefixes, name, health, onError) {
-    const key = `rollouts/${prefixes.at(-1)}@consumers/${await randomId()}`;
+    const key = `rollouts/${prefixes.at(-1)}@consumers/${randomId()}`;
     for (const prefix of prefixes) {
       if (prefix?.endsWith("/") && !key.startsWith(prefix)) continue;
       throw invalid(`A follower of "${prefix}" can't report.\nPass a prefix such as "app/".`);
@@ -400,7 +400,7 @@ export class Client {
       "Change-Reason": reason && latin1(encode(reason)),
       ...request.headers,
     };
-    const complete = merge(request, { headers, requestId, requestBase, signal });
+    const complete = { ...request, headers, requestId, requestBase, signal };
     return (await this.#nodes.write(complete)).json;
   }
 

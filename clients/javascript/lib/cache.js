@@ -118,7 +118,7 @@ export class CacheFile {
     const fs = this.#fs.promises;
     const old = await fs.stat(this.#path).catch(() => undefined);
     if (old && !old.isFile()) throw new Error("it is not a regular file"); // such as /dev/null
-    const temporary = `${this.#path}.${await randomId()}`;
+    const temporary = `${this.#path}.${randomId()}`;
     const file = await fs.open(temporary, "wx", 0o600);
     try {
       await file.writeFile(text).then(() => file.sync()).finally(() => file.close());

@@ -3,20 +3,15 @@
 import { patiently } from "./follow.js";
 import { PATIENT, TRAFFIC } from "./traffic.js";
 
-const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
-
-// Like JSON.parse, but a whole number that would be rounded becomes a bigint. Before Node.js 21, a
-// reviver can't see the digits. So each number is replaced by its place in a list.
+// Like JSON.parse, but a whole number that would be rounded becomes a bigint.
 export function parseDocument(text) {
-  if (!/\d{16}/.test(text)) return JSON.parse(text);
-  const numbers = [];
-  const withPlaces = text.replace(STRING_OR_NUMBER, (token) =>
-    token.startsWith('"') ? token : String(numbers.push(numberOf(token)) - 1));
-  return JSON.parse(withPlaces, (_, value) => (typeof value === "number" ? numbers[value] : value));
+  return JSON.parse(text, /\d{16}/.test(text) ? keepDigits : undefined);
 }
 
-function numberOf(text) {
-  return Number.isSafeInteger(Number(text)) || /[.eE]/.test(text) ? Number(text) : BigInt(text);
+/** @param {{source: string}} [parsed] */
+function keepDigits(_, value, parsed) {
+  const digits = typeof value === "number" && !Number.isSafeInteger(value) && parsed?.source;
+  return digits && !/[.eE]/.test(digits) ? BigInt(digits) : value;
 }
 
 // The node builds each document, so that this client needs no rules for it.

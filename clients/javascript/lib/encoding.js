@@ -25,15 +25,6 @@ export function post(path, fields) {
   return { method: "POST", path, headers, body: JSON.stringify(fields, checkField) };
 }
 
-/**
- * Is { ...fields, ...more } for the path of every call. Node.js 20 is slow to add a field to the
- * result of a spread, which shows in the benchmark's rows javascript-read and javascript-put.
- * @param {object | undefined} fields @param {object | undefined} more @returns {any}
- */
-export function merge(fields, more) {
-  return Object.assign({}, fields, more);
-}
-
 export function present(fields) {
   return Object.entries(fields).filter(([, value]) => isPresent(value));
 }
@@ -85,19 +76,14 @@ export function textOf(bytes) {
   }
 }
 
-// Node.js 18 has no global crypto.
-export async function webCrypto() {
-  return globalThis.crypto ?? (await import("node:crypto")).webcrypto;
-}
-
 // Pages without TLS have no crypto.randomUUID.
-export async function randomId() {
-  return hexOf((await webCrypto()).getRandomValues(new Uint8Array(16)));
+export function randomId() {
+  return hexOf(crypto.getRandomValues(new Uint8Array(16)));
 }
 
 // The store may forget a request with such an ID early. It needs a base, unless it is a release.
-export async function briefId() {
-  return `fe9ceb41ef${(await randomId()).slice(10)}`;
+export function briefId() {
+  return `fe9ceb41ef${randomId().slice(10)}`;
 }
 
 export function hexOf(bytes) {

@@ -4,8 +4,8 @@ import { Deadline, onAbort, TIMED_OUT } from "./time.js";
 
 const MAX_ANSWER = 64 * 2 ** 20; // bytes. No answer or event of a node is that long
 
-// One request and its answer. It does not rely on fetch to obey its signal, because the fetch of
-// Node.js 18 can lose the signal in a garbage collection.
+// One request and its answer. It does not rely on fetch to obey its signal, because the program may
+// pass its own fetch.
 export class Exchange {
   /** @type {AbortController | undefined} */
   #controller;

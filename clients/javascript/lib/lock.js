@@ -83,7 +83,7 @@ export class Lock {
   async release(options) {
     this.#lastsMs = 0;
     this.#end(new DOMException("The lock was released.", "AbortError"));
-    const requestId = await (this.#releaseId ??= briefId());
+    const requestId = (this.#releaseId ??= briefId());
     this.#released ??= await this.#client.release(this.#lease, { ...options, requestId });
   }
 

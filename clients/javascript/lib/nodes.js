@@ -3,7 +3,7 @@
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
 import { Census } from "./census.js";
 import { DirectHttp } from "./direct.js";
-import { briefId, isPresent, jsonOf, merge, pathOf, post, present } from "./encoding.js";
+import { briefId, isPresent, jsonOf, pathOf, post, present } from "./encoding.js";
 import { randomId, storeIdOf } from "./encoding.js";
 import { Endpoints, hasName } from "./endpoints.js";
 import { checkNoOptions, errorOf, failureOf, hintsOf, invalid } from "./errors.js";
@@ -108,8 +108,8 @@ export class Nodes {
     const { revision: requestBase, storeId } = this.#base;
     const slow = request.waitEnd || request.path.startsWith("/v1/rollback/");
     const brief = this.#timeoutMs <= MAX_BRIEF_TIMEOUT_MS && !slow;
-    const requestId = await (brief ? briefId() : randomId());
-    return this.send(merge(request, { requestId, requestBase, storeId, newId: true, deadline }));
+    const requestId = brief ? briefId() : randomId();
+    return this.send({ ...request, requestId, requestBase, storeId, newId: true, deadline });
   }
 
   // Makes attempts until one succeeds, one is refused, or the time is up. A request may have:
@@ -123,7 +123,7 @@ export class Nodes {
   async send(request) {
     const { signal, waitEnd = 0, once } = request;
     const { deadline = new Deadline(this.#timeoutMs) } = request;
-    request = merge(request, { deadline, lane: waitEnd ? "wait" : request.lane });
+    request = { ...request, deadline, lane: waitEnd ? "wait" : request.lane };
     const { attemptMs = Math.max(this.#timeoutMs / 3, 1000) } = request;
     const leastMs = Math.min(attemptMs, this.#timeoutMs) / 3; // that an attempt needs
     let state = { ...FIRST_ATTEMPT, inDoubt: request.inDoubt ?? false };
@@ -149,7 +149,7 @@ export class Nodes {
         if (until(deadline) <= 0) throw errorOf({ ...error.problem, outcome: "not_applied" });
         const { horizon, revision = 0 } = error.problem;
         const base = { requestBase: Math.max(horizon, revision), storeId: this.storeId };
-        request = { ...request, ...base, requestId: await randomId() };
+        request = { ...request, ...base, requestId: randomId() };
         continue;
       }
       if (signal?.aborted) break;
@@ -453,14 +453,15 @@ export function isConfidential(endpoint) {
 
 // Every call runs this, so it is a plain loop. present() would allocate an array for each header.
 function headersOf({ headers, requestId, requestBase, storeId }, secret) {
-  const all = merge(headers, {
+  const all = {
+    ...headers,
     // Without quotes, a node ignores an ID that looks like a tracer's.
     "Request-Id": /^(\||00-)/.test(requestId ?? "") ? JSON.stringify(requestId) : requestId,
     "Request-Base": requestBase,
     "Fence-Store": storeId,
     Via: OWN_VIA,
     Authorization: secret && `Bearer ${secret}`,
-  });
+  };
   const fields = {};
   for (const name of Object.keys(all)) {
     const value = all[name];

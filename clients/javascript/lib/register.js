@@ -1,7 +1,7 @@
 // A key that stays listed for as long as the program runs.
 
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
-import { hexOf, jsonOf, latin1, pathOf, post, randomId, webCrypto } from "./encoding.js";
+import { hexOf, jsonOf, latin1, pathOf, post, randomId } from "./encoding.js";
 import { errorOf, invalid } from "./errors.js";
 import { ReportLease } from "./reportlease.js";
 import { ENDPOINT_CODES, isPassing } from "./retries.js";
@@ -136,7 +136,7 @@ export class Registration {
     // If these fail, the key ends with its TTL.
     const sendLast = (request) => this.#send(request, this.#givenUp, "end").catch(() => {});
     for (const request of this.#deleteRequests(this.#farewell)) {
-      if (await sendLast({ ...request, requestId: await randomId() })) break;
+      if (await sendLast({ ...request, requestId: randomId() })) break;
     }
     await sendLast(this.#leaseRequest("release"));
   }
@@ -146,7 +146,7 @@ export class Registration {
   async #putKey() {
     const put = this.#put;
     this.#outdated = new AbortController();
-    const request = { ...put, requestId: await randomId() };
+    const request = { ...put, requestId: randomId() };
     const canWait = () => !put.report.pressing && !this.#put.report.pressing;
     const stay = put.report && this.#stay(canWait, 0); // only an update waits if it is turned away
     const answer = await this.#send(request, this.#givenUp, "put", { stay });
@@ -313,7 +313,7 @@ export async function registeredKey(name, bytes) {
   if (!name.endsWith("/")) return name;
   const text = latin1(bytes);
   if (/^(?!\.\.?$)[\w.:[\]-]{1,128}$/.test(text)) return name + text;
-  const { subtle } = await webCrypto();
+  const { subtle } = crypto;
   if (!subtle) throw invalid("A page without TLS can't hash the value.\nPass the whole key.");
   return name + hexOf(new Uint8Array(await subtle.digest("SHA-256", bytes), 0, 8));
 }

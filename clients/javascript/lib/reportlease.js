@@ -79,7 +79,7 @@ export class ReportLease {
     const pace = { ...REPORT_PACE, attemptMs: LINGER_MS }; // a timeout would move the consumer
     const options = { stay, pace, limitMs: UPDATE_TIMEOUT_MS, warns: pressing };
     try {
-      const request = { ...put, requestId: await randomId() };
+      const request = { ...put, requestId: randomId() };
       const updated = this.#send(request, end, "put", options);
       const renewed = renews && this.#renewEarly(end, stay);
       if (!(await updated)) return false;

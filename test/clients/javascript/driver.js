@@ -30,7 +30,7 @@ await shared.do("leader");
 /** A client of the shared cluster that suffers no faults. */
 export const other = new Client(shared.endpoints);
 
-export const gates = [];
+let stories = 0;
 
 /** Returns a client behind a gate, and a key that no other story uses. */
 export async function setUp(options = {}, cluster = shared) {
@@ -45,8 +45,7 @@ export async function setUp(options = {}, cluster = shared) {
     arrived: (match, count = 1) => until(async () => (await gate.requests(match)).length >= count),
     decided: (match) => until(async () => (await gate.requests(match))[0]?.status),
   };
-  gates.push(gate);
-  return { kv: new Client(endpoints, options), endpoints, gate, key: `story-${gates.length}` };
+  return { kv: new Client(endpoints, options), endpoints, gate, key: `story-${++stories}` };
 }
 
 /** Returns a fault that answers like a node. */

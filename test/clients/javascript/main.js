@@ -12,7 +12,7 @@ import conditions from "./conditions.js";
 import config from "./config.js";
 import connections from "./connections.js";
 import documents from "./document.js";
-import { gates, isNode } from "./driver.js";
+import { isNode } from "./driver.js";
 import encoding from "./encoding.js";
 import endpoints from "./endpoints.js";
 import health from "./health.js";
@@ -22,12 +22,6 @@ import register from "./register.js";
 import requests from "./requests.js";
 import stores from "./stores.js";
 import watches from "./watches.js";
-
-// Early versions of Node.js 18 lack these.
-if (isNode) {
-  Reflect.deleteProperty(globalThis, "crypto");
-  Reflect.deleteProperty(AbortSignal, "any");
-}
 
 // The guide says that these runtimes lack these features.
 if (!isNode) Reflect.deleteProperty(endpoints, "the first address of a name hangs");
@@ -75,8 +69,6 @@ for (const isBusy of [false, true]) {
 }
 if (failed) exit(1);
 
-// Node.js 18 may keep the connection of an aborted request until its answer comes.
-await Promise.all(gates.map((gate) => gate.release()));
 setTimeout(() => {
   console.error("A lock, a timer or a connection keeps the process running.");
   exit(1);
