@@ -89,7 +89,7 @@ test/cached:
 	@$(PLAIN_TEST) $(filter-out $(UNCACHED),$(CHOSEN))
 
 check: build ## format, vet, static analysis, module file, generated files, known vulnerabilities
-	@unformatted=$$($(QUICK_GO) run mvdan.cc/gofumpt@v0.9.2 -l .); test -z "$$unformatted" || { echo "To format these, run: go run mvdan.cc/gofumpt@v0.9.2 -w" $$unformatted; exit 1; }
+	@unformatted=$$($(QUICK_GO) run mvdan.cc/gofumpt@v0.12.0 -l .); test -z "$$unformatted" || { echo "To format these, run: go run mvdan.cc/gofumpt@v0.12.0 -w" $$unformatted; exit 1; }
 	$(QUICK_GO) run ./test/tools/lint go
 	$(GO) mod tidy -diff
 	cd deploy/release && $(GO) test $(if $(COUNT),-count=$(COUNT)) .

@@ -78,7 +78,7 @@ matrix: $(BUILT) ## installs current databases, runtimes and tools, and tests wi
 	$(WITH_BINARY) GO='$(GO)' test/kit/counterparts/matrix $(ROW)
 
 openapi: ## checks the OpenAPI description, generates a client from it, and runs that against a node
-	$(GO) run github.com/getkin/kin-openapi/cmd/validate@v0.153.0 httpapi/openapi/openapi.yaml
+	$(GO) run github.com/getkin/kin-openapi/cmd/validate@v0.154.0 httpapi/openapi/openapi.yaml
 	$(GO) test ./test/system -run GeneratedClient -count=1 -args -generate
 
 telegraf: $(if $(TELEGRAF),,bin/telegraf) ## examples/tools/telegraf.md with the real tool, which it builds unless TELEGRAF is a path

@@ -20,7 +20,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 300
     container:
-      image: golang:1.26-bookworm # .ci/run installs packages of Debian 12
+      image: golang:1.27-bookworm # .ci/run installs packages of Debian 12
       # Tests mount loop devices, make network namespaces, and wait for orphans to be reaped.
       options: --privileged --init --volume /dev:/dev
     env:
@@ -41,15 +41,27 @@ jobs:
           restore-keys: go-
       - uses: actions/setup-node@v5
         with:
-          node-version: 22 # Debian's Node.js 18 can't read .env files
+          node-version: 26
           package-manager-cache: false
-      # test/kit/counterparts/install needs these package managers.
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
           generate-run-shell: false
           post-cleanup: none
-      - run: apt-get update -qq && apt-get install -qq -y --no-install-recommends maven python3-venv
+      - run: |
+          micromamba create --yes --quiet --prefix /opt/python --override-channels --channel conda-forge python=3.15 pip
+          echo /opt/python/bin >>"$GITHUB_PATH"
+      # Debian's Maven is too old, but it can fetch the new one.
+      - run: |
+          apt-get update -qq && apt-get install -qq -y --no-install-recommends maven
+          mvn --batch-mode --quiet org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy \
+            -Dartifact=org.apache.maven:apache-maven:3.10.3:tar.gz:bin -DoutputDirectory=/opt
+          tar -xzf /opt/apache-maven-3.10.3-bin.tar.gz -C /opt
+          echo /opt/apache-maven-3.10.3/bin >>"$GITHUB_PATH"
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run ${FORM:+"$FORM"}

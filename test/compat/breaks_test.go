@@ -24,6 +24,13 @@ type intendedBreak struct {
 // breaks is the one list of intended breaks. Each release begins with an empty one.
 var breaks = []intendedBreak{
 	{
+		changelog: "Used an older Go, Java, Python or Node.js",
+		edits: []edit{
+			{"test/clients/javascript/main.js", `Reflect.deleteProperty(globalThis, "crypto");`, ""},
+			{"test/kit/jvm/jvm.go", `"--release", "17"`, `"--release", "25"`},
+		},
+	},
+	{
 		changelog: "`adopt` in an acquire, `POST /v1/purge`",
 		names:     []string{"route POST /v1/purge", "parameter POST /v1/purge *", "field Purged.*", "json remaining", "field Acquire.adopt", "json adopt"},
 	},
@@ -211,6 +218,9 @@ func removedFrom(pkg string, names ...string) (patterns []string) {
 // privateEdits adapt the release's tests where they know more than a program may: internals of a
 // client, or the words of a message. They must change nothing that the manual promises.
 var privateEdits = []edit{
+	// Python's libraries come from a pin, whose setuptools builds wheels by itself.
+	{"test/clients/python_test.go", "setuptools, pip, wheel", "setuptools, pip"},
+	{"test/system/env_test.go", "/usr/bin/python3", "python3"},
 	// The folder of the JavaScript client also has the Go package that embeds it.
 	{"console/console.go", "javascript.Source", "javascript.Source()"},
 	{"test/clients/contract/clients_test.go", "javascript.Source", "javascript.Source()"},

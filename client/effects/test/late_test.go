@@ -19,6 +19,7 @@ type provider struct {
 }
 
 func (p *provider) Do(_ context.Context, e effects.Effect) (effects.Outcome, error) { return p.do(e) }
+
 func (p *provider) Query(_ context.Context, e effects.Effect) (effects.Outcome, error) {
 	return p.query(e)
 }

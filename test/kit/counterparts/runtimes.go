@@ -7,15 +7,6 @@ import (
 	"testing"
 )
 
-// Python returns the chosen Python, or else the name of the machine's.
-func Python(t testing.TB) string {
-	t.Helper()
-	if python := Chosen(t, "python"); python != nil {
-		return python.Main(t)
-	}
-	return "python3"
-}
-
 // Runtime is Node.js, Bun or Deno. Its methods return command lines.
 type Runtime struct {
 	program, run, eval []string
@@ -29,7 +20,7 @@ func JavaScript(t testing.TB) Runtime {
 		"bun":  {eval: []string{"-e"}},
 		"deno": {run: []string{"run", "--allow-all"}, eval: []string{"eval"}},
 	}
-	if chosen := cmp.Or(Chosen(t, "node"), Chosen(t, "bun"), Chosen(t, "deno")); chosen != nil {
+	if chosen := cmp.Or(Chosen(t, "bun"), Chosen(t, "deno")); chosen != nil {
 		r := runtimes[chosen.Kind]
 		r.program = slices.Concat([]string{"env"}, Offline, []string{chosen.Main(t)})
 		return r
