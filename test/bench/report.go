@@ -81,7 +81,7 @@ func machine() string {
 	if text, err := os.ReadFile("/proc/sys/kernel/osrelease"); err == nil {
 		kernel = strings.TrimSpace(string(text))
 	}
-	return fmt.Sprintf("Measured %s on %d × %s, %d MB of memory, Linux %s, %s; etcd v3.7.3, NATS v2.15.3.",
+	return fmt.Sprintf("Measured %s on %d × %s, %d MB of memory, Linux %s, %s; etcd v3.7.5, NATS v2.15.3.",
 		time.Now().UTC().Format(time.DateOnly), runtime.NumCPU(), model, memory, kernel, runtime.Version())
 }
 
