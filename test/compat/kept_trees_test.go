@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"testing"
+	"time"
 
+	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
@@ -109,5 +112,24 @@ func useUnattended(d *desk) {
 	d.start()
 	d.same("the release that is held back", d.fencekv(printRelease...), "1\n")
 	d.node.Send(d.t, "POST", wire.RouteRevoke+"prod/", nil, nil) // the job's lease may have expired
-	harness.Await(d.t, "the leader to continue the rollout", func() bool { return d.rolloutStatus().Rollout.ContinuedBy != "" })
+	harness.Await(d.t, "the leader to continue the rollout, or to leave it for its age", func() bool {
+		r := d.rolloutStatus().Rollout
+		recorded, err := time.Parse(time.RFC3339, r.At)
+		check(d.t, err)
+		if time.Since(recorded) >= rollouts.MaxRecordAge {
+			return r.ContinuedBy == "" && r.Obstacle == "its record is more than a day old"
+		}
+		return r.ContinuedBy != ""
+	})
+}
+
+// TestUnattendedOfLastRelease has a new record, because the leader continues a frozen one only on its first day.
+// If this fails, the rollout of a job that dies during an upgrade stays stuck.
+func TestUnattendedOfLastRelease(t *testing.T) {
+	d := newDesk(t, Last().Binary(t))
+	d.release = Last()
+	writeUnattended(d)
+	d.node.Stop()
+	d.binary = thisBuild()
+	useUnattended(d)
 }
