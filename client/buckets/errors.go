@@ -20,7 +20,7 @@ import (
 func occupied(err error) bool {
 	switch gcerrors.Code(err) {
 	case gcerrors.AlreadyExists, gcerrors.FailedPrecondition:
-		return true
+		return amazonCode(err) != conflictCode // the library reports both alike, but a conflict may leave no object
 	default:
 		return errors.Is(err, fs.ErrExist)
 	}
