@@ -175,7 +175,7 @@ func TestManifests(t *testing.T) {
 // If this fails, a namespace that enforces the strictest Pod Security Standard starts no pod.
 func TestPodSecurity(t *testing.T) {
 	pod := readManifests(newOperator(t, "kubernetes")).set.Spec.Template
-	evaluator, err := admission.NewEvaluator(admission.DefaultChecks())
+	evaluator, err := admission.NewEvaluator(admission.DefaultChecks(), nil)
 	check(t, err)
 	for _, version := range []security.Version{security.MajorMinorVersion(1, 30), security.LatestVersion()} {
 		standard := security.LevelVersion{Level: security.LevelRestricted, Version: version}
