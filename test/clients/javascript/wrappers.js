@@ -87,10 +87,8 @@ const libraries = {
     setGlobalDispatcher(mock);
     await checkMock();
 
-    if (interceptors.cache) { // from version 7 on
-      setGlobalDispatcher(new Agent().compose(interceptors.cache({ cacheByDefault: 3_600_000 })));
-      await checkCalls();
-    }
+    setGlobalDispatcher(new Agent().compose(interceptors.cache({ cacheByDefault: 3_600_000 })));
+    await checkCalls();
 
     const proxy = await startProxy();
     setGlobalDispatcher(new ProxyAgent(proxy.url));
