@@ -3,7 +3,7 @@ import { increment } from "../../../increment.js";
 
 export const dynamic = "force-dynamic";
 
-const DISPATCHER = Symbol.for("undici.globalDispatcher.1");
+const DISPATCHER = Symbol.for("undici.globalDispatcher.2");
 
 // Each way increments a key, and calls `see` for the requests that pass its wrapper.
 const ways = {
