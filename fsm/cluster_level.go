@@ -48,10 +48,13 @@ const (
 	// It also notes when a principal is created (CreatedAt).
 	// A backup says whether its cluster was encrypted (snapshot.WriteMarkedBackup).
 	Level7 = 7
+
+	// Level8 has the rules of release 0.13.0.
+	Level8 = 8
 )
 
 // KnownLevel returns the highest level that this build knows.
-func KnownLevel() uint64 { return Level7 }
+func KnownLevel() uint64 { return Level8 }
 
 // Level returns the level of the store. It never falls, not even by a restore.
 func (s *State) Level() uint64 { return s.level }

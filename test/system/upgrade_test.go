@@ -21,7 +21,7 @@ var nextBuild = []struct{ file, old, with string }{
 	{"fsm/decision.go", "type Decision struct {", "type Decision struct {\n\tShine uint64\n"},
 	{"fsm/encode_decision.go", "e.String(string(d.Person))\n\t}", "e.String(string(d.Person))\n\t} else {\n\t\te.String(\"\")\n\t}\n\te.Uint(d.Shine)"},
 	{"fsm/apply.go", "d.Op = c.Op.Kind()", "d.Op, d.Shine = c.Op.Kind(), 7"},
-	{"fsm/cluster_level.go", "func KnownLevel() uint64 { return Level7 }", "func KnownLevel() uint64 { return Level7 + 1 }\n" + gild},
+	{"fsm/cluster_level.go", "func KnownLevel() uint64 { return Level8 }", "func KnownLevel() uint64 { return Level8 + 1 }\n" + gild},
 	{"fsm/kind.go", "\tKindPut: ", "\t99: {\"gild\", func() Op { return new(Gild) }, \"\", 0, RingRefusals, Forwarded},\n\tKindPut: "},
 	{
 		"httpapi/routes_gen.go", "return []route{",
@@ -37,7 +37,7 @@ const gild = `
 type Gild struct{}
 
 func (*Gild) Kind() Kind                         { return 99 }
-func (*Gild) traits() traits                     { return byClient(Level7+1, "") }
+func (*Gild) traits() traits                     { return byClient(Level8+1, "") }
 func (*Gild) needs(_ *Request, to []Need) []Need { return append(to, Need{RightWrite, ""}) }
 func (*Gild) validate() error                    { return nil }
 func (*Gild) encode(*codec.Encoder)              {}
