@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/test/compat/frozen"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 var freeze = flag.Bool("freeze", false, "write the frozen files of the releases that have none")
@@ -40,7 +41,7 @@ func freezeData(t *testing.T, r Release) {
 		check(t, os.MkdirAll(filepath.Dir(to), 0o755))
 		run(t, Root(t), "cp", "-R", path, to)
 	}
-	t.Log(run(t, source, "env", "FENCEKV_BINARY="+r.Binary(t),
-		"go", "test", "-vet=off", "-v", "-run", "^TestFreeze", "./fsm", "./test/compat/freeze", "-freeze.to", data))
+	t.Setenv(harness.BinaryVariable, r.Binary(t))
+	t.Log(r.runGo(t, source, "test", "-vet=off", "-v", "-run", "^TestFreeze", "./fsm", "./test/compat/freeze", "-freeze.to", data))
 	check(t, os.CopyFS(r.file(""), os.DirFS(data))) // fails if a file exists
 }

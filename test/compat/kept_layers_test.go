@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"testing"
 
 	"github.com/fencekv/fencekv/test/kit/harness"
 	"github.com/fencekv/fencekv/test/kit/jvm"
@@ -27,7 +28,7 @@ func writeLayerCaches(d *desk) {
 	timeout := fmt.Sprint(harness.Patience.Milliseconds())
 	client := func() jvm.ClassPath { return jvm.ClassPath{d.release.jar(d.t)} }
 	for _, language := range layerLanguages {
-		program := d.layerProgram(language, d.release.Source(d.t), client)
+		program := d.layerProgram(language, d.release.Source(d.t), d.release.runGo, client)
 		d.same("the settings in "+language, d.run("env", append(program, timeout, language+".cache")...), layeredSettings)
 	}
 }
@@ -42,7 +43,7 @@ func useLayerCaches(d *desk) {
 	namesEndpoints := slices.Contains(releasesSince("0.7.0"), d.release)
 	commands := map[string][]string{}
 	for _, language := range layerLanguages {
-		commands[language] = slices.Concat(d.layerProgram(language, Root(d.t), client), args)
+		commands[language] = slices.Concat(d.layerProgram(language, Root(d.t), runTodaysGo, client), args)
 		if namesEndpoints {
 			d.refused("written for http", "env", commands[language]...)
 		}
@@ -53,14 +54,18 @@ func useLayerCaches(d *desk) {
 	}
 }
 
+type goCommand func(t testing.TB, dir string, args ...string) string
+
+func runTodaysGo(t testing.TB, dir string, args ...string) string { return run(t, dir, "go", args...) }
+
 // layerProgram returns the arguments with which env runs a follower that uses the clients in source.
-func (d *desk) layerProgram(language, source string, javaClient func() jvm.ClassPath) []string {
+func (d *desk) layerProgram(language, source string, runGo goCommand, javaClient func() jvm.ClassPath) []string {
 	dir, err := filepath.Abs(layerPrograms)
 	check(d.t, err)
 	switch language {
 	case "go":
 		binary := filepath.Join(d.t.TempDir(), "follower")
-		run(d.t, source, "go", "build", "-o", binary, dir+"/follower.go")
+		runGo(d.t, source, "build", "-o", binary, dir+"/follower.go")
 		return []string{binary}
 	case "python":
 		return []string{"PYTHONPATH=" + source + "/clients/python/src", needTool(d.t, "python3"), "-B", dir + "/follower.py"}

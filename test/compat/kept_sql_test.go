@@ -18,7 +18,7 @@ func writeFenceSQL(d *desk) {
 import "os"
 import "github.com/fencekv/fencekv/client/fencesql"
 func main() { os.Stdout.WriteString(fencesql.PostgreSQL.Schema()) }`)
-	d.write("schema.sql", run(d.t, d.release.Source(d.t), "go", "run", program.path("main.go")))
+	d.write("schema.sql", d.release.runGo(d.t, d.release.Source(d.t), "run", program.path("main.go")))
 }
 
 // useFenceSQL guards transactions with the release's table, and again after this build's schema has run.

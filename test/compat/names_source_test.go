@@ -22,10 +22,7 @@ import (
 func listSourceNames(t *testing.T, b build) names {
 	found := names{}
 	variable, exit := regexp.MustCompile(`^(FENCEKV|MYSQL)_[A-Z_]*[A-Z]$`), regexp.MustCompile(`^[Ee]xit[A-Z]`)
-	dirs := []string{"client", "cmd", "httpapi", "internal"}
-	if exists(filepath.Join(b.source, "configuration")) { // in 0.11.0, those packages are in internal
-		dirs = append(dirs, "configuration")
-	}
+	dirs := []string{"client", "cmd", "configuration", "httpapi", "internal"}
 	inspect(t, b, dirs, func(node ast.Node) {
 		if text := stringOf(node); variable.MatchString(text) {
 			found.add("variable", text)

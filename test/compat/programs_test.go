@@ -42,7 +42,7 @@ func (r Release) goProgram(t *testing.T, file string) string {
 	text, err := os.ReadFile(file)
 	check(t, err)
 	return r.cached(t, fmt.Sprintf("program-%.8x", sha256.Sum256(text)), func(dir string) {
-		run(t, r.Source(t), "go", "build", "-o", dir+"/program", file)
+		r.runGo(t, r.Source(t), "build", "-o", dir+"/program", file)
 	}) + "/program"
 }
 

@@ -18,26 +18,28 @@ import (
 
 // Release is a commit that users may run.
 type Release struct {
-	Version string // such as 0.2.0
-	Commit  string // abbreviated. It names the directories of the release.
-	Format  int    // of its plain data directories
-	Level   uint64 // the newest that it knows
+	Version   string // such as 0.2.0
+	Commit    string // abbreviated. It names the directories of the release.
+	Toolchain string // the Go that its go.mod names
+	Format    int    // of its plain data directories
+	Level     uint64 // the newest that it knows
 }
 
 // Releases returns all releases, oldest first. After adding one, run make campaign NAME=freeze.
 func Releases() []Release {
 	return []Release{
-		{Version: "0.1.0", Commit: "0fc8240", Format: 1},
-		{Version: "0.2.0", Commit: "70d9d38", Format: 10, Level: 1},
-		{Version: "0.3.0", Commit: "6b4d896f", Format: 10, Level: 2},
-		{Version: "0.4.0", Commit: "145e8b72", Format: 10, Level: 3},
-		{Version: "0.5.0", Commit: "95d1fb93", Format: 10, Level: 4},
-		{Version: "0.6.0", Commit: "0e980f88", Format: 10, Level: 5},
-		{Version: "0.7.0", Commit: "363a107f", Format: 10, Level: 6},
-		{Version: "0.8.0", Commit: "00e6ee8e", Format: 10, Level: 6},
-		{Version: "0.9.0", Commit: "558b11ac", Format: 10, Level: 6},
-		{Version: "0.10.0", Commit: "0157e4b5", Format: 10, Level: 6},
-		{Version: "0.11.0", Commit: "8343d161", Format: 10, Level: 6},
+		{Version: "0.1.0", Commit: "0fc8240", Toolchain: "go1.26.0", Format: 1},
+		{Version: "0.2.0", Commit: "70d9d38", Toolchain: "go1.26.10", Format: 10, Level: 1},
+		{Version: "0.3.0", Commit: "6b4d896f", Toolchain: "go1.26.10", Format: 10, Level: 2},
+		{Version: "0.4.0", Commit: "145e8b72", Toolchain: "go1.26.10", Format: 10, Level: 3},
+		{Version: "0.5.0", Commit: "95d1fb93", Toolchain: "go1.26.10", Format: 10, Level: 4},
+		{Version: "0.6.0", Commit: "0e980f88", Toolchain: "go1.26.10", Format: 10, Level: 5},
+		{Version: "0.7.0", Commit: "363a107f", Toolchain: "go1.26.10", Format: 10, Level: 6},
+		{Version: "0.8.0", Commit: "00e6ee8e", Toolchain: "go1.26.10", Format: 10, Level: 6},
+		{Version: "0.9.0", Commit: "558b11ac", Toolchain: "go1.26.10", Format: 10, Level: 6},
+		{Version: "0.10.0", Commit: "0157e4b5", Toolchain: "go1.26.12", Format: 10, Level: 6},
+		{Version: "0.11.0", Commit: "8343d161", Toolchain: "go1.26.12", Format: 10, Level: 6},
+		{Version: "0.12.0", Commit: "1cfd2d98", Toolchain: "go1.27.5", Format: 10, Level: 7},
 	}
 }
 
@@ -67,10 +69,18 @@ func (r Release) Source(t testing.TB) string {
 // cache directory. Binary skips the test when Source does.
 func (r Release) Binary(t testing.TB) string {
 	t.Helper()
-	dir := r.cached(t, "bin", func(dir string) {
-		run(t, r.Source(t), "env", "GOGC=400", "go", "build", "-o", filepath.Join(dir, "fencekv"), "./cmd/fencekv")
+	dir := r.cached(t, "bin-"+r.Toolchain, func(dir string) {
+		r.runGo(t, r.Source(t), "build", "-o", filepath.Join(dir, "fencekv"), "./cmd/fencekv")
 	})
 	return filepath.Join(dir, "fencekv")
+}
+
+// runGo runs the release's own Go, which the go command downloads if necessary. With today's, the release
+// would share today's standard library, and no test could see that a function of it has changed its results.
+func (r Release) runGo(t testing.TB, dir string, args ...string) string {
+	t.Helper()
+	// The go command that runs this test may have set GOROOT to its own.
+	return run(t, dir, "env", append([]string{"-u", "GOROOT", "GOGC=400", "GOTOOLCHAIN=" + r.Toolchain, "go"}, args...)...)
 }
 
 // cached returns a directory in the cache. If it is missing, fill writes its contents. The directory
