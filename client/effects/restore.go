@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"net/http"
 	"time"
 
@@ -87,8 +86,7 @@ func (l *Ledger) readFloor(ctx context.Context) (uint64, error) {
 		if err != nil {
 			return 0, err
 		}
-		// A node of 0.2.0 hides the floor from most callers. Then assume a restore just now.
-		status := wire.ShortStatus{Floor: math.MaxUint64}
+		var status wire.ShortStatus
 		if err := json.Unmarshal(answer.Body, &status); err != nil {
 			return 0, err
 		}

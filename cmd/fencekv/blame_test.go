@@ -1,17 +1,14 @@
 package main
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"net/url"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
-	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -140,21 +137,6 @@ var blameStories = map[string]func(*company){
 		c.set("cfg/web/", "b: refuse-w")
 		c.launch(rollOutAll+" --stages each", "a: new").ends(wire.ExitRollout, "Nothing was undone")
 		c.have("new", "j1", "w1")
-	},
-	"pipeline of 0.5.0 without a canary": func(c *company) {
-		c.set("cfg/web/", "b: refuse-w")
-		c.launch(rollOutAll+" --stages 1", "a: new").ends(wire.ExitRollout, "Nothing was undone")
-		record, err := c.store.Client().Get(c.t.Context(), rollouts.RecordKey("cfg/all/"))
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		if _, err := c.store.Client().Put(c.t.Context(), record.Key, bytes.Replace(record.Value, []byte("knowsUnrelated"), []byte("unknown"), 1)); err != nil {
-			c.t.Fatal(err)
-		}
-		s, err := c.store.Client().RolloutStatus(c.t.Context(), "cfg/all/", func(q url.Values) { q.Set("stages", "true") })
-		if err != nil || s.Stages.Failure == "" {
-			c.t.Errorf("the stage has no failure, so that pipeline would open the next one (error: %v)", err)
-		}
 	},
 	"canary that hangs beside a refuser": func(c *company) {
 		c.set("cfg/web/", "b: refuse-w3")

@@ -115,7 +115,6 @@ func (sc *scope) collect(i *instance, prefixes []string) facts {
 	}
 	f.rollout, f.untouched = true, !sc.concerns(prefixes)
 	f.endedInRollout = p.hasEndedSince(r.Revision)
-	f.blindPipeline = IsUnderWay(r.Phase) && !r.KnowsUnrelated
 	if f.open != nil {
 		sc.relate(f.open, prefixes)
 	}

@@ -26,10 +26,9 @@ type facts struct {
 	allMended   bool // there, all suspects have other values
 
 	// About the unfinished rollout of the prefix:
-	rollout       bool            // there is one
-	crashes       []*failureFacts // the failures with a crash during it
-	untouched     bool            // it has changed none of the instance's keys
-	blindPipeline bool            // its pipeline would undo it for any failure that it sees
+	rollout   bool            // there is one
+	crashes   []*failureFacts // the failures with a crash during it
+	untouched bool            // it has changed none of the instance's keys
 }
 
 // failureFacts is what is known about one failure.
@@ -81,9 +80,6 @@ func judge(f *facts) verdict {
 	v.unrelated = f.rollout && v.state != wire.ConsumerHealthy && f.isKnownToFail() && !f.open.blamesRollout()
 	v.spared = v.unrelated && v.fails() && f.open.followsChange()
 	v.untouched = f.untouched && (v.state == wire.ConsumerTrying || v.state == wire.ConsumerWaiting && f.triesUnseen)
-	if f.blindPipeline && (v.untouched || v.unrelated && v.fails() && (f.end != running || !f.open.hasChange)) {
-		v.state = ""
-	}
 	return v
 }
 

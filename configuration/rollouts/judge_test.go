@@ -56,10 +56,6 @@ func TestJudge(t *testing.T) {
 			facts{said: healthy, open: explained, sameKeys: true, rollout: true, crashes: []*failureFacts{explained}},
 			verdict{state: refused, down: true, unrelated: true},
 		},
-		"failed before the rollout of an older pipeline": {
-			facts{said: refused, end: exited, missed: true, open: earlier, rollout: true, blindPipeline: true},
-			verdict{down: true, unrelated: true},
-		},
 	} {
 		if got := judge(&test.facts); got != test.want {
 			t.Errorf("an instance that %s: got %+v, want %+v", name, got, test.want)

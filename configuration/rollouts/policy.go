@@ -25,11 +25,12 @@ const (
 	allowedStop                // the bake continues, and the service needs a survivor
 )
 
-func judgeEnd(p records.Policy, f endFacts) endCase {
+// judgeEnd is for a records.SurvivorTrial. In a single trial, each end is final.
+func judgeEnd(f endFacts) endCase {
 	switch {
-	case p == records.SurvivorTrial && f.orderly:
+	case f.orderly:
 		return allowedStop
-	case p == records.SingleTrial || f.repeated:
+	case f.repeated:
 		return finalEnd
 	}
 	return firstEnd

@@ -95,9 +95,6 @@ func (sc *scope) findProgress(all []judged) *wire.StageProgress {
 		sc.fillStage(p, places, cohorts)
 	}
 	p.HoldsOnlySick = sc.holdsOnlySick(p, cohorts)
-	if p.Untested && !sc.rollout.KnowsUnrelated { // that pipeline would open the next stage
-		p.Failure = "the consumers that had the change have failed"
-	}
 	return p
 }
 

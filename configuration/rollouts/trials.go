@@ -6,12 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fencekv/fencekv/configuration/rollouts/records"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// A deployment and a bad value can end a process in the same way. In a RepeatedTrial, nobody guesses which
+// A deployment and a bad value can end a process in the same way. In a SurvivorTrial, nobody guesses which
 // it was:
 //
 //  1. A process that has tried the change, and ends without a reported failure, leaves its place vacant.
@@ -112,10 +111,10 @@ func (sc *scope) collectEnd(ends []*process, n int) endFacts {
 	return endFacts{orderly: ends[n].end == stopped, repeated: n > 0 || sc.rollout.isSuccessor(ends[n])}
 }
 
-// findFinalEnd returns the first of an instance's ends on trial that a policy counts against the change, or nil.
-func (sc *scope) findFinalEnd(ends []*process, policy records.Policy) *process {
+// findFinalEnd returns the first of an instance's ends on trial that counts against the change, or nil.
+func (sc *scope) findFinalEnd(ends []*process) *process {
 	for n, p := range ends {
-		if judgeEnd(policy, sc.collectEnd(ends, n)) == finalEnd {
+		if judgeEnd(sc.collectEnd(ends, n)) == finalEnd {
 			return p
 		}
 	}
@@ -124,35 +123,28 @@ func (sc *scope) findFinalEnd(ends []*process, policy records.Policy) *process {
 
 // provesNothing reports whether the rollout repeats the trial that a failure has ended.
 func (sc *scope) provesNothing(x *failure, prefixes []string) bool {
-	policy := sc.rollout.Policy()
-	return policy.HasSuccessors() && x.isSilent() && x.first == x.last &&
-		sc.findFinalEnd(sc.endsOnTrial(x.instance, prefixes), policy) == nil
+	return sc.rollout.Policy().HasSuccessors() && x.isSilent() && x.first == x.last &&
+		sc.findFinalEnd(sc.endsOnTrial(x.instance, prefixes)) == nil
 }
 
 // findPlaces returns the places in which a process has ended. For a second end, it sets p.Failure.
 func (sc *scope) findPlaces(p *wire.StageProgress, all []judged) (places []place) {
-	policy := sc.rollout.Policy()
-	if !policy.HasSuccessors() {
+	if !sc.rollout.Policy().HasSuccessors() {
 		return nil
 	}
 	const second = "%s has ended with the new values, as did the consumer whose place it took"
-	onlyStops := true
 	for _, j := range all {
 		ends := sc.endsOnTrial(j.instance, j.prefixes)
-		if again := sc.findFinalEnd(ends, policy); again != nil {
+		if again := sc.findFinalEnd(ends); again != nil {
 			p.Failure = fmt.Sprintf(second, again.Name)
-			onlyStops = onlyStops && sc.findFinalEnd(ends, records.SurvivorTrial) == nil
 			continue
 		}
 		for n, ended := range ends {
-			meaning := judgeEnd(policy, sc.collectEnd(ends, n))
+			meaning := judgeEnd(sc.collectEnd(ends, n))
 			places = append(places, place{judged: j, ended: ended, meaning: meaning, id: ended.entry.CreateRevision})
 		}
 	}
-	p.Trials.OnlyStops = p.Failure != "" && onlyStops
-	if policy == records.SurvivorTrial {
-		places = sc.mergePlaces(p, places)
-	}
+	places = sc.mergePlaces(p, places)
 	if p.Failure == "" && sc.rollout.Stages != nil && sc.missesSuccessor() {
 		p.Failure = fmt.Sprintf(second, "a consumer")
 	}
@@ -221,24 +213,17 @@ func (sc *scope) fillPlaces(p *wire.StageProgress, places []place, cohorts []*co
 	// The replacements go first, so that no other place takes them.
 	vacant = slices.DeleteFunc(vacant, func(pl place) bool { return t.admit(t.cohorts[pl.service], pl.newest(), pl.id) })
 	t.fillAfterStops(afterStop)
-	var ofTasks int64
 	for _, pl := range vacant {
 		c := t.cohorts[pl.service]
 		if !t.isDue(pl) || !t.admitYoungest(pl.id, c) && len(c.admitted) == 0 {
 			p.Trials.Unfilled++
 			p.Trials.UnfilledFor = pl.ended.Name
-			if pl.ended.end == stopped && !sc.stopsOf(pl.service).needsSurvivor {
-				ofTasks++
-			}
 		}
 	}
 	for range unexplained { // a report that has expired and returned leaves no end, and is the youngest
 		if !t.admitYoungest(0, cohorts...) && p.Admitted == 0 {
 			p.Trials.Unfilled++
 		}
-	}
-	if p.Failure == "" {
-		p.Trials.OnlyStops = ofTasks > 0 && ofTasks == p.Trials.Unfilled
 	}
 	if len(p.Trials.Successors) > maxSuccessors {
 		p.Failure = fmt.Sprintf("more than %d canaries have ended", maxSuccessors)

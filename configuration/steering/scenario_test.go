@@ -122,10 +122,7 @@ func (r *run) start(words []string) {
 			settings.Resumes, settings.InheritsUndo = true, true
 		case "node":
 			settings.Unattended, settings.Node = true, "kv1"
-		case "repeat-trial":
-			record.SetPolicy(records.RepeatedTrial)
 		case "target":
-			settings.SkipsIdleBakes = true
 			record.SetPolicy(records.SurvivorTrial)
 		default:
 			r.t.Fatalf("unknown setting %q", word)

@@ -73,12 +73,12 @@ func (d *decision) afterChecking() Step {
 	return d.passStage()
 }
 
-// needsBake is false for a later stage that has admitted nobody new, if the settings allow that. A resumed pipeline
-// can't know how long its first stage has baked, so that one always bakes.
+// needsBake is false for a later stage that has admitted nobody new. A resumed pipeline can't know how long
+// its first stage has baked, so that one always bakes.
 func (d *decision) needsBake() bool {
 	before := d.passed
 	switch {
-	case !d.SkipsIdleBakes, before == nil, d.unbaked:
+	case before == nil, d.unbaked:
 		return true
 	case d.HoldsBack():
 		return false

@@ -25,8 +25,7 @@ type Settings struct {
 	MinConsumers int64
 	HasCheck     bool // there is a command for the action Check
 
-	SkipsIdleBakes bool // a later stage that adds no consumer needs no bake
-	Resumes        bool // the run has written no keys, so it has nothing to write back, but may abort
+	Resumes bool // the run has written no keys, so it has nothing to write back, but may abort
 
 	Unattended   bool   // nobody watches the run, so it does what on-call would
 	InheritsUndo bool   // it resumes in place of the leader, so it aborts where the first run would have undone
@@ -91,11 +90,6 @@ func AfterRevert(settings Settings) State {
 func Next(s State, f Facts) (State, Step) {
 	d := decision{State: s.copyAt(f.Now), Facts: f}
 	return d.conclude(d.decide())
-}
-
-// NeedsProgress reports whether each status must have wire.RolloutStatus.Stages, which the oldest nodes lack.
-func (s *State) NeedsProgress() bool {
-	return s.Record.Stages != nil || s.Record.Policy().HasSuccessors()
 }
 
 // NeedsAllConsumers reports whether the next status should list as many consumers as it can, and not only the worst.

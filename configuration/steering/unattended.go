@@ -12,7 +12,7 @@ import (
 func (s Settings) Stored() records.Settings {
 	return records.Settings{
 		BakeMs: s.Bake.Milliseconds(), TimeoutMs: max(1, s.Timeout.Milliseconds()), MinConsumers: s.MinConsumers,
-		HasCheck: s.HasCheck, SkipsIdleBakes: s.SkipsIdleBakes,
+		HasCheck: s.HasCheck,
 	}
 }
 
@@ -20,7 +20,7 @@ func (s Settings) Stored() records.Settings {
 func ForNode(node string, s *records.Settings) Settings {
 	return Settings{
 		Bake: time.Duration(s.BakeMs) * time.Millisecond, Timeout: time.Duration(s.TimeoutMs) * time.Millisecond,
-		MinConsumers: s.MinConsumers, HasCheck: s.HasCheck, SkipsIdleBakes: s.SkipsIdleBakes, Unattended: true, Node: node,
+		MinConsumers: s.MinConsumers, HasCheck: s.HasCheck, Unattended: true, Node: node,
 	}
 }
 

@@ -4186,7 +4186,6 @@ components:
           type: array
           items: {$ref: '#/components/schemas/Survivors'}
           description: The services in which one process must outlast the bake. Present only for the rollout of a target.
-        onlyStops: {type: boolean, description: "The rollout fails or waits only for orderly stops, which that of a target would allow."}
 
     Survivors:
       type: object

@@ -127,12 +127,9 @@ type Trials struct {
 	// Successors is set if places must be filled. It replaces those of the rollout's record.
 	Successors map[uint64]uint64 `json:"successors,omitempty"`
 
-	// Survivors has the services in which one process must outlast the bake. It is nil unless the rollout is that
-	// of a target.
+	// Survivors has the services in which one process must outlast the bake. It is nil unless the rollout
+	// repeats trials.
 	Survivors []Survivors `json:"survivors,omitzero"`
-
-	// OnlyStops says that the rollout fails or waits only for orderly stops, which that of a target would allow.
-	OnlyStops bool `json:"onlyStops,omitempty"`
 }
 
 // Survivors are the processes of one service that are healthy with a change.

@@ -1,28 +1,22 @@
 package records
 
-// Policy says what it means to a rollout if a process ends with the change, and reports no failure. Each policy
-// tolerates more than the one before it.
+// Policy says what it means to a rollout if a process ends with the change, and reports no failure.
 type Policy int
 
 const (
 	// SingleTrial gives the change no second chance.
 	SingleTrial Policy = iota
-	// RepeatedTrial lets one successor try the change. It needs Level6.
-	RepeatedTrial
-	// SurvivorTrial also allows orderly stops, if one process of each service outlasts the bake.
-	// Nodes of 0.7.0 take it for RepeatedTrial, so both must admit the same consumers.
+	// SurvivorTrial lets one successor try the change, and allows orderly stops if one process of each service
+	// outlasts the bake. It needs Level6.
 	SurvivorTrial
 )
 
 // Policy returns the policy that the record stores.
 func (r *Record) Policy() Policy {
-	switch {
-	case !r.RepeatTrial:
-		return SingleTrial
-	case r.AllowsStops:
+	if r.RepeatTrial {
 		return SurvivorTrial
 	}
-	return RepeatedTrial
+	return SingleTrial
 }
 
 // SetPolicy stores a policy in the record's fields.

@@ -31,13 +31,11 @@ type Record struct {
 
 	Person wire.Person `json:"person,omitzero"` // who has run the pipeline, like Author
 
-	// Yields says that the pipeline stops when somebody else ends its rollout. That of 0.3.0 would undo it.
-	Yields bool `json:"yields,omitempty"`
-
-	// KnowsUnrelated says that the pipeline undoes nothing for a consumer that is wire.Consumer.Unrelated.
+	// Every pipeline sets these two, because nodes of 0.12.0 treat a record without them as that of a much older one.
+	Yields         bool `json:"yields,omitempty"`
 	KnowsUnrelated bool `json:"knowsUnrelated,omitempty"`
 
-	// These two store the Policy. Use its methods instead.
+	// These two store the Policy. Use its methods instead. Only nodes of 0.12.0 read the second.
 	RepeatTrial bool `json:"repeatTrial,omitempty"`
 	AllowsStops bool `json:"allowsStops,omitempty"`
 

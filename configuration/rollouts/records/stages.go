@@ -75,12 +75,11 @@ func (r *Record) PlanStages(sizes, deleted []string) {
 	r.Stages = &Stages{Stage: wire.Stage{Sizes: sizes, Number: 1}, Deleted: deleted}
 }
 
-// Continue adopts the change and the stages of a stuck rollout, so the same consumers stay admitted. If that has
-// successors, the record gets the policy repeating.
-func (r *Record) Continue(stuck *Record, repeating Policy) {
+// Continue adopts the change and the stages of a stuck rollout, so the same consumers stay admitted.
+func (r *Record) Continue(stuck *Record) {
 	r.Stages, r.Revision, r.Changes, r.Passed = stuck.Stages, stuck.Revision, stuck.Changes, stuck.Passed
 	if stuck.Policy().HasSuccessors() {
-		r.SetPolicy(repeating)
+		r.SetPolicy(SurvivorTrial)
 	}
 }
 

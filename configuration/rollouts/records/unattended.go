@@ -3,11 +3,10 @@ package records
 // Settings are what the leader must know to continue a rollout whose pipeline is gone. Only apply --unattended stores
 // them, and each end removes them.
 type Settings struct {
-	BakeMs         int64 `json:"bakeMs"`
-	TimeoutMs      int64 `json:"timeoutMs"`
-	MinConsumers   int64 `json:"minConsumers"`
-	HasCheck       bool  `json:"hasCheck,omitempty"`
-	SkipsIdleBakes bool  `json:"skipsIdleBakes,omitempty"`
+	BakeMs       int64 `json:"bakeMs"`
+	TimeoutMs    int64 `json:"timeoutMs"`
+	MinConsumers int64 `json:"minConsumers"`
+	HasCheck     bool  `json:"hasCheck,omitempty"`
 }
 
 // Why a node has left a rollout stuck.

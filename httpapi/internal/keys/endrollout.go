@@ -86,7 +86,7 @@ func (e *ending) run(ctx context.Context, state *fsm.State) (d fsm.Decision, err
 	// Only the log can answer a resend. With this condition, it changes nothing.
 	txn := &fsm.Txn{Resource: e.prefix, Unchanged: []fsm.Unchanged{{Prefix: e.prefix, Since: neverUnchanged}}}
 	if !isResend(state, e.request, e.prefix) {
-		if err := cmp.Or(e.checkRights(state, lock), e.checkRollout(state, r, lock)); err != nil {
+		if err := cmp.Or(e.checkRights(state, lock), e.checkRollout(state, r)); err != nil {
 			return d, err
 		}
 		if txn, err = e.plan(state, r); err != nil {
@@ -105,7 +105,7 @@ func (e *ending) mayMeetLeader(state *fsm.State) bool {
 	if r == nil || r.Unattended == nil || e.own != 0 || rollouts.HeldLock(state, e.prefix, e.token) != "" {
 		return false
 	}
-	return cmp.Or(e.checkRights(state, ""), e.checkRollout(state, r, "")) == nil
+	return cmp.Or(e.checkRights(state, ""), e.checkRollout(state, r)) == nil
 }
 
 // displaceLeader takes the lock of the prefix for a moment, so that the leader gives way. It waits for a write that
@@ -162,7 +162,7 @@ func (e *ending) checkRights(state *fsm.State, lock string) error {
 }
 
 // checkRollout refuses unless the request can end the rollout of record, which may be nil.
-func (e *ending) checkRollout(state *fsm.State, record *rollouts.Live, lock string) error {
+func (e *ending) checkRollout(state *fsm.State, record *rollouts.Live) error {
 	refuse := func(code wire.Code, format string, args ...any) error {
 		detail := fmt.Sprintf(format, args...)
 		if others := rollouts.Overlapping(state, e.prefix); len(others) > 0 {
@@ -177,8 +177,6 @@ func (e *ending) checkRollout(state *fsm.State, record *rollouts.Live, lock stri
 		return refuse(wire.CodeRevisionMismatch, "the latest rollout of %q has the token %d, not %d", e.prefix, record.Token, e.token)
 	case !rollouts.IsUnfinished(record.Phase):
 		return refuse(wire.CodeRevisionMismatch, "the rollout of %q is already %s", e.prefix, record.Phase)
-	case !e.abort && lock != "" && !record.Yields:
-		return refuse(wire.CodeRevisionMismatch, "the pipeline of %q runs a fencekv before 0.4.0, which would undo the change. Wait until it has ended", e.prefix)
 	}
 	return nil
 }

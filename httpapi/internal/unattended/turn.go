@@ -8,24 +8,19 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/store"
 )
 
-// A pipeline of 0.11.0 releases the lock of its prefix before it aborts a rollout. The leader must not use that gap, so
-// it waits until the lock has been free for a while.
-const (
-	waitAfterOthers   = 10 * time.Second
-	waitAfterPipeline = time.Second // the rollout's own one
-)
+// freeFor is how long the lock must have been free before the leader takes it. A job that waits for it goes first.
+const freeFor = time.Second
 
 // turn says when the leader may take the lock of a prefix.
 type turn struct {
 	prefix    string
-	own       uint64    // the token of the pipeline, or the last one of this node
 	seen      uint64    // the newest token of the prefix
 	freeSince time.Time // when the lock was last seen in use; zero if this node has used it last
 	isHeld    bool
 }
 
 func newTurn(prefix string, token uint64) turn {
-	return turn{prefix: prefix, own: token, seen: token, freeSince: time.Now()}
+	return turn{prefix: prefix, seen: token, freeSince: time.Now()}
 }
 
 func (t *turn) observe(state *fsm.State) {
@@ -39,13 +34,7 @@ func (t *turn) observe(state *fsm.State) {
 	}
 }
 
-func (t *turn) hasCome() bool {
-	wait := waitAfterOthers
-	if t.seen == t.own {
-		wait = waitAfterPipeline
-	}
-	return !t.isHeld && time.Since(t.freeSince) >= wait
-}
+func (t *turn) hasCome() bool { return !t.isHeld && time.Since(t.freeSince) >= freeFor }
 
 // take is store.Actor.WithLock for a turn that has come. The log refuses the lock if somebody has had it since observe.
 func (t *turn) take(ctx context.Context, l *Leader, actor *store.Actor, lock store.BriefLock,
@@ -54,7 +43,7 @@ func (t *turn) take(ctx context.Context, l *Leader, actor *store.Actor, lock sto
 	var isGranted bool
 	noting := func(ctx context.Context, token uint64) (fsm.Decision, error) {
 		isGranted = true
-		t.own, t.seen, t.freeSince = token, token, time.Time{}
+		t.seen, t.freeSince = token, time.Time{}
 		return work(ctx, token)
 	}
 	lock.Resource, lock.IfToken = t.prefix, t.seen

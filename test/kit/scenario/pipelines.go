@@ -166,7 +166,7 @@ func (w *world) resume(s *step) {
 	r.PlanTree(stuck.Keys, stuck.Previous)
 	r.SetPolicy(stuck.Policy())
 	if stuck.Stages != nil { // otherwise the run only watches the keys
-		r.Continue(&stuck, stuck.Policy())
+		r.Continue(&stuck)
 	}
 	r.Stored(w.writeRecord(p))
 }

@@ -151,9 +151,6 @@ func backup(ctx context.Context, d *download) error {
 			saved.Recipients = append(saved.Recipients, r.String())
 		}
 	}
-	if !saved.Encrypted && d.encryption.doubt != "" {
-		cli.Notef(a, "warning: the backup is plain, %s. To encrypt it, upgrade the nodes or give --recipient.\n", d.encryption.doubt)
-	}
 	show := func() term.Sheet { return saved.sheet(a.ScreenOf(a.Stdout)) }
 	if d.tooNew {
 		saved.Unverified, saved.Checksum = true, ""

@@ -61,7 +61,7 @@ func (d *download) try(ctx context.Context, c *cli.Caller) error {
 	defer stall.Stop()
 	sink := func(body io.Reader, announced []string) (err error) {
 		stall.Stop() // an older node must be asked for its key
-		if d.recipients, err = d.encryption.choose(ctx, c, announced); err != nil {
+		if d.recipients, err = d.encryption.choose(announced); err != nil {
 			return err
 		}
 		meter, done := d.app.Progress.ShowBytes("saving the backup")

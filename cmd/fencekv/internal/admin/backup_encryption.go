@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,7 +8,6 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/snapshot/backupdir"
@@ -20,11 +18,6 @@ type backupEncryption struct {
 	path  string
 	plain bool                   // --plain
 	given []*age.X25519Recipient // --recipient
-
-	// The result of keyFromStatus. It is asked only once, because a download may break off while it waits.
-	asked   bool
-	nodeKey []string
-	doubt   string // why the file may be plain although the cluster is encrypted
 }
 
 func (e *backupEncryption) validate() error {
@@ -42,20 +35,13 @@ func (e *backupEncryption) looksEncrypted() bool {
 }
 
 // choose returns no keys for a plain file. announced are those that the node has named with the backup.
-func (e *backupEncryption) choose(ctx context.Context, c *cli.Caller, announced []string) ([]*age.X25519Recipient, error) {
+func (e *backupEncryption) choose(announced []string) ([]*age.X25519Recipient, error) {
 	if e.plain || len(e.given) > 0 {
 		return e.given, nil
 	}
 	if slices.Contains(announced, wire.RecipientsLost) {
 		return nil, errors.New("the node has lost its key file together with its data, so perhaps nobody could open the backup\n" +
 			"Give a public key from fencekv access new-key with --recipient, or pass --plain.")
-	}
-	if len(announced) == 0 {
-		if !e.asked {
-			e.asked = true
-			e.nodeKey, e.doubt = keyFromStatus(ctx, c)
-		}
-		announced = e.nodeKey
 	}
 	if len(announced) == 0 && e.looksEncrypted() {
 		return nil, fmt.Errorf("%s would be plain, because the cluster names no key to encrypt it for\nGive a public key with --recipient, or choose a name without %s.",
@@ -66,20 +52,4 @@ func (e *backupEncryption) choose(ctx context.Context, c *cli.Caller, announced 
 		return nil, fmt.Errorf("the node's key for backups: %w", err)
 	}
 	return keys, nil
-}
-
-// keyFromStatus is for nodes before 0.12.0. They name only their own key, and only to callers with the right
-// metrics. Without it there is a doubt but no error, because that would stop a nightly backup during an upgrade.
-func keyFromStatus(ctx context.Context, c *cli.Caller) (keys []string, doubt string) {
-	switch node, err := c.Status(ctx); {
-	case err != nil:
-		return nil, "and no node has said whether the cluster is encrypted"
-	case node.EncryptedTo != "":
-		return []string{node.EncryptedTo}, ""
-	case node.Encrypted != nil && *node.Encrypted:
-		return nil, "although the cluster is encrypted"
-	case node.Backup != nil && node.Backup.Encrypted:
-		return nil, "although the cluster encrypts its scheduled backups"
-	}
-	return nil, ""
 }

@@ -63,7 +63,7 @@ machine, so its key is never sent.`,
 			if err := checkAccessControl(cmd.Context(), a, from); err != nil {
 				return err
 			}
-			if err := checkOlderBackup(cmd.Context(), a, backup, from); err != nil {
+			if err := warnOfPlainDisk(cmd.Context(), a, backup, from); err != nil {
 				return err
 			}
 			if backup.Encrypted {

@@ -31,14 +31,10 @@ func checkAccessControl(ctx context.Context, a *cli.App, from client.RestoreSour
 		"To restore without access control, replace --access with --allow-open."))
 }
 
-// checkOlderBackup does for a backup below format 7 what the node does for newer ones. The cluster may have nodes
-// before 0.12.0, which would lay a protected store open. And the file doesn't say whether its cluster was
-// encrypted. Plain clusters encrypt their backups too, so an encrypted file only gets a warning.
-func checkOlderBackup(ctx context.Context, a *cli.App, backup backupdir.File, from client.RestoreSource) error {
-	mayOpen := backup.AccessControl && !from.Access && !from.AllowOpen
-	mayExpose := backup.Encrypted && !from.AllowPlainDisk
-	needsCheck := mayOpen || mayExpose
-	if backup.Format >= fsm.Level7 || !needsCheck {
+// warnOfPlainDisk is for a backup below format 7, which doesn't say whether its cluster was encrypted. So the node
+// can't refuse it. Plain clusters encrypt their backups too, so an encrypted file only gets a warning.
+func warnOfPlainDisk(ctx context.Context, a *cli.App, backup backupdir.File, from client.RestoreSource) error {
+	if backup.Format >= fsm.Level7 || !backup.Encrypted || from.AllowPlainDisk {
 		return nil
 	}
 	c, err := a.Caller()
@@ -49,12 +45,7 @@ func checkOlderBackup(ctx context.Context, a *cli.App, backup backupdir.File, fr
 	if err != nil {
 		return err
 	}
-	if mayOpen && !isShort(*node) && !node.AccessControl { // only access control makes a status short
-		return cli.ExitWith(a, wire.ExitServer, errors.New("the backup's cluster had access control, and this one has none\n"+
-			"Run this on a node's machine, and then restore with --access:\n  fencekv access enable --data DIR\n"+
-			"To restore without that protection, give --allow-open."))
-	}
-	if mayExpose && node.Encrypted != nil && !*node.Encrypted {
+	if node.Encrypted != nil && !*node.Encrypted {
 		cli.Notef(a, "warning: the backup is encrypted, but the data directory of %s is not, so a restore writes its values to disk as plain text.\n"+
 			"To avoid that, restore into a new cluster whose nodes have --encryption-key-file.\n", term.Printable(node.Name))
 	}

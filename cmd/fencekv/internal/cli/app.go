@@ -105,9 +105,6 @@ func (s ExitStatus) Error() string { return fmt.Sprintf("exit status %d", int(s)
 // CompleteFlags reads the environment variables for flags that were not given, and checks all
 // global flags.
 func (a *App) CompleteFlags(cmd *cobra.Command) (err error) {
-	if err := checkCompat(a.Env("FENCEKV_COMPAT")); err != nil {
-		return err
-	}
 	if data := cmd.Flag("data"); data != nil { // means the same directory as for serve, also in --data=~/dir
 		_ = data.Value.Set(a.ExpandHome(data.Value.String())) // a string takes any value
 	}

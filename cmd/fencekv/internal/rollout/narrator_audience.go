@@ -67,9 +67,6 @@ func (n *narrator) nameCanaries(s *wire.RolloutStatus) string {
 // what the rollout can't notice.
 func (n *narrator) describeAudience(ctx context.Context, s *wire.RolloutStatus) {
 	a := audienceOf(s)
-	if !n.state.NeedsProgress() {
-		a = n.readDetails(ctx).Audience
-	}
 	if a == nil {
 		return
 	}

@@ -19,9 +19,6 @@ type life struct {
 // noteConsumers remembers the consumers, so that messages can name those that end. The status omits those that
 // have stopped or were replaced, and after an undo also the dead.
 func (n *narrator) noteConsumers(ctx context.Context) {
-	if !n.state.NeedsProgress() {
-		return
-	}
 	s, err := trees.ReadRollout(ctx, n.client, n.prefix, wire.MaxPage)
 	if err != nil || s.Change == nil { // only a message depends on it
 		return

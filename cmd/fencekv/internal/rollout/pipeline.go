@@ -99,7 +99,7 @@ func (s *setup) settings() steering.Settings {
 	resumes := len(s.changes) == 0
 	return steering.Settings{
 		Bake: s.bake, Timeout: s.timeout, MinConsumers: int64(s.consumers), HasCheck: s.check != "",
-		SkipsIdleBakes: true, Resumes: resumes,
+		Resumes:    resumes,
 		Unattended: s.unattended || resumes, InheritsUndo: s.inherits, // resuming has one rule, whoever watches the run
 	}
 }
@@ -248,15 +248,11 @@ func withStages(q url.Values) { q.Set("stages", "true") }
 
 // readStatus masks the reasons of consumers again, because those may not know the earlier values.
 func (p *pipeline) readStatus(ctx context.Context, state *steering.State) (*wire.RolloutStatus, error) {
-	var options []client.ReadOption
-	if state.NeedsProgress() {
-		options = append(options, withStages)
-	}
 	limit := namedConsumers
 	if state.NeedsAllConsumers() {
 		limit = wire.MaxPage
 	}
-	s, err := trees.ReadRollout(ctx, p.client, p.prefix, limit, options...)
+	s, err := trees.ReadRollout(ctx, p.client, p.prefix, limit, withStages)
 	if err != nil {
 		return nil, err
 	}

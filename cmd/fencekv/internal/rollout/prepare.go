@@ -355,7 +355,7 @@ func (p *preparation) continueStages(ctx context.Context) error {
 		return err
 	}
 	if dead.IsOpen() { // otherwise somebody has just ended it
-		p.record.Continue(dead, records.SurvivorTrial)
+		p.record.Continue(dead)
 	}
 	return nil
 }

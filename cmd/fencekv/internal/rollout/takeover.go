@@ -2,7 +2,6 @@ package rollout
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/fencekv/fencekv/client"
@@ -255,9 +254,5 @@ func (s *setup) abort(ctx context.Context, token, revision, own uint64, reason, 
 	_, err := cli.Call(ctx, s.client, func(ctx context.Context) (*client.Committed, error) {
 		return s.client.AbortRollout(ctx, s.prefix, end, client.Reason(reason), client.RequestID(requestID))
 	})
-	if refusal, ok := errors.AsType[*client.Problem](err); ok && refusal.Code == wire.CodeInvalidRequest && refusal.Field == "body" {
-		return fmt.Errorf("apply can't abort a rollout through a node of 0.11.0. Nothing was aborted\nUpgrade the nodes, or run: %s",
-			trees.EndCommand(s.client, "abort", s.prefix, revision))
-	}
 	return err
 }
