@@ -49,7 +49,7 @@ func splitName(name string) (f Format, rest string) {
 // Parse reports the mistakes that it finds, joined into one error. Each is an *Error.
 // The tree then has the keys that could be read.
 //
-// All documents of a YAML file make one tree. A key that is in two of them is a mistake.
+// All documents of a YAML file make one tree. A key may be repeated only with the same value and type.
 func Parse(file string, f Format, text []byte) (Tree, error) { return Reader{}.Parse(file, f, text) }
 
 const (
@@ -170,29 +170,34 @@ func (p *parser) stop(mistake *textfile.Error) {
 	clear(p.tree) // nobody should check them
 }
 
-// add adds a key to the tree.
-func (p *parser) add(line int, key string, v Value) {
+// add adds a key of a format without kinds.
+func (p *parser) add(line int, key string, v Value) { p.addWithKind(line, key, v, "") }
+
+// addWithKind adds a key to the tree. If the file repeats it, the last line is its position, because
+// that is the one that other readers use.
+func (p *parser) addWithKind(line int, key string, v Value, kind string) {
 	p.reach(line)
 	key = p.section + key
 	before, twice := p.tree[key]
 	switch p.bytes += int64(len(key) + len(v.Data)); {
 	case p.stopped || !p.checkKey(line, key):
-	case twice:
+	case twice && !p.repeats(key, v, kind):
 		p.report(secondValue(p.file, line, key, before))
 	case len(p.tree) == p.limits.entries:
 		p.stop(textfile.TooMany(p.file))
 	default:
 		v.Position = position(p.file, line)
 		p.tree[key] = v
+		if kind != "" {
+			p.kinds[key] = kind
+		}
 	}
 }
 
-// addWithKind is add for a format that has kinds.
-func (p *parser) addWithKind(line int, key string, v Value, kind string) {
-	before := len(p.tree)
-	if p.add(line, key, v); len(p.tree) > before && kind != "" {
-		p.kinds[p.section+key] = kind
-	}
+// repeats reports whether the current file has given a key this value and kind before.
+func (p *parser) repeats(key string, v Value, kind string) bool {
+	before := p.tree[key]
+	return strings.HasPrefix(before.Position, p.file+":") && before.Equal(v) && p.kinds[key] == kind
 }
 
 // enter begins the section with this name, and leave ends it.

@@ -2,6 +2,8 @@ package tree
 
 import (
 	"encoding/json"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/fencekv/fencekv/internal/text/lazy"
@@ -58,18 +60,36 @@ func (p *parser) addEnvStatement(line int, text string, known envVariables) (lef
 	return left
 }
 
-var envName = lazy.Regexp(`^(?:export[ \t]+)?([A-Za-z_][A-Za-z0-9_.-]*)$`)
+var envName = lazy.Regexp(`^(?:export[ \t]+)?([A-Za-z0-9_.-]+)$`)
 
 // envQuoted matches a statement up to the quote that closes its value.
 var envQuoted = lazy.Regexp(`^[^=]*=[ \t]*(?s:'[^']*'|"(?:[^"\\]|\\.)*")`)
 
-// envShellSyntax matches quotes, escapes, a command, or a second statement in a value without quotes.
-var envShellSyntax = lazy.Regexp("[\"'\\\\`]|\\$\\(|[;&|][ \t]|;$")
+// envShellSyntax matches what people write for a shell in a value without quotes. A lone quote, as in it's, is no
+// valid shell, and nobody escapes the d of C:\dir.
+var envShellSyntax = []func() *regexp.Regexp{
+	lazy.Regexp("`.*`|\\$\\("),         // a command
+	lazy.Regexp(`\\([^\pL\pN./_-]|$)`), // an escape
+	lazy.Regexp(`(;|&&|\|\|)[ \t]`),    // a second statement
+	lazy.Regexp(`^[^;]*;$`),            // the end of a statement, and not of a list such as Server=h;Port=1;
+}
 
-// isJSONCollection reports whether a value is a list or an object such as ["a","b"]. A shell would drop its quotes,
-// but dotenv libraries keep them, and nobody writes JSON to have it broken.
-func isJSONCollection(value string) bool {
-	return strings.ContainsAny(value[:1], "[{") && json.Valid([]byte(value))
+var (
+	envInnerQuotes = lazy.Regexp(`".*"|'.*'`)
+	envCollection  = lazy.Regexp(`^(\[.*\]|\{.*\})$`)
+)
+
+// isForShell reports whether a value without quotes may have been written for a shell, which reads it in another way
+// than dotenv libraries. A shell would also drop the quotes of ["a","b"], but nobody writes a list to have it broken.
+func isForShell(value string) bool {
+	isCollection := envCollection().MatchString(value)
+	if isCollection && json.Valid([]byte(value)) {
+		return false
+	}
+	if !isCollection && envInnerQuotes().MatchString(value) {
+		return true
+	}
+	return slices.ContainsFunc(envShellSyntax, func(syntax func() *regexp.Regexp) bool { return syntax().MatchString(value) })
 }
 
 const envUnclosed = "has no closing quote, or the file is cut off"
@@ -99,13 +119,14 @@ func parseEnvValue(from string, known envVariables) (value, left, problem string
 		if strings.HasPrefix(value, "“") || strings.HasPrefix(value, "‘") {
 			return "", "", "begins with a curly quote. Type straight quotes instead"
 		}
-		if envShellSyntax().MatchString(value) && !isJSONCollection(value) {
+		if isForShell(value) {
 			return "", "", "has a character with a special meaning in a shell: put the value in single quotes"
 		}
 		value, problem = known.expand(value)
 		return value, left, problem
 	}
 	var b strings.Builder
+	var hasEscape, hasBackslash bool // the latter begins no escape, and is part of the value
 	for i := 1; i < len(from); i++ {
 		switch c := from[i]; {
 		case c == '"':
@@ -121,11 +142,18 @@ func parseEnvValue(from string, known envVariables) (value, left, problem string
 			i += length - 1
 		case c == '\\' && i+1 < len(from):
 			i++
-			c, isEscape := envEscapes[from[i]]
-			if !isEscape {
+			if meant, isEscape := envEscapes[from[i]]; isEscape {
+				hasEscape = true
+				b.WriteByte(meant)
+			} else {
+				hasBackslash = true
+				b.WriteString(from[i-1 : i+1])
+			}
+			// A value with both, such as "C:\Users\new", has an escape that nobody meant.
+			isMixed := hasEscape && hasBackslash
+			if isMixed || strings.IndexByte(envDisputedEscapes, from[i]) >= 0 {
 				return "", "", "has a backslash that not all programs read in the same way: write two, or put the value in single quotes"
 			}
-			b.WriteByte(c)
 		default:
 			b.WriteByte(c)
 		}
@@ -138,6 +166,9 @@ var envComment = lazy.Regexp(`[ \t]#`)
 
 // envEscapes are the characters that can follow a backslash in double quotes, and what they mean.
 var envEscapes = map[byte]byte{'n': '\n', 'r': '\r', 't': '\t', '\\': '\\', '"': '"', '$': '$', '`': '`'}
+
+// envDisputedEscapes are the characters that only some readers take for an escape after a backslash.
+const envDisputedEscapes = "abfv'\n"
 
 // checkAfterQuote returns what is wrong with the rest of the line after a closing quote. Only a
 // comment is allowed.

@@ -38,6 +38,10 @@ func (p *parser) parseJSON(text []byte) {
 	if err == nil {
 		if _, err := w.decoder.Token(); !errors.Is(err, io.EOF) {
 			p.fail(textfile.LineAt(text, len(text)-len(bytes.TrimLeft(text[w.end:], " \t\n"))), "there is more text after the object")
+		} else if w.hasRepeats {
+			if mistake := textfile.CheckJSONNames(p.file, text); mistake != nil {
+				p.report(mistake)
+			}
 		}
 	} else if mistake := textfile.CheckJSONSyntax(p.file, text); mistake != nil {
 		p.report(mistake)
@@ -66,6 +70,8 @@ type jsonWalk struct {
 	decoder *json.Decoder
 	lines   lineCounter
 	end     int // the offset after the last object that has ended
+
+	hasRepeats bool // an object has a name twice, and the walk has skipped its second value
 }
 
 func (w *jsonWalk) line() int { return w.lines.lineAt(int(w.decoder.InputOffset())) }
@@ -73,7 +79,7 @@ func (w *jsonWalk) line() int { return w.lines.lineAt(int(w.decoder.InputOffset(
 // readFields calls read with each name of an object and the first token of its value. The opening brace
 // has been read.
 func (w *jsonWalk) readFields(read func(line int, name string, first json.Token) error) error {
-	lines := map[string]int{}
+	seen := map[string]bool{}
 	for w.decoder.More() {
 		if w.stopped {
 			return errStopped
@@ -87,11 +93,11 @@ func (w *jsonWalk) readFields(read func(line int, name string, first json.Token)
 		if token, err = w.decoder.Token(); err != nil {
 			return err
 		}
-		if first, twice := lines[name]; twice {
-			w.report(textfile.Twice(w.file, name, line, first))
+		if seen[name] {
+			w.hasRepeats = true
 			_, err = w.readValue(token)
 		} else {
-			lines[name] = line
+			seen[name] = true
 			err = read(line, name, token)
 		}
 		if err != nil {

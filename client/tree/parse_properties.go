@@ -23,12 +23,12 @@ func (p *parser) parseProperties(text []byte) {
 		return
 	}
 	var entry []byte
-	number, first := 0, 0 // the current line, and the first one of the entry, or 0 between entries
+	number, first := 0, 0 // the current line, and the first one of the entry
 	for line := range bytes.Lines(text) {
 		number++
 		line = bytes.TrimLeft(bytes.TrimSuffix(line, []byte("\n")), propertiesSpace)
 		if len(entry) == 0 {
-			if first = 0; len(line) == 0 || line[0] == '#' || line[0] == '!' {
+			if len(line) == 0 || line[0] == '#' || line[0] == '!' {
 				continue
 			}
 			first = number
@@ -41,10 +41,10 @@ func (p *parser) parseProperties(text []byte) {
 		if p.addProperty(first, string(entry)); p.stopped {
 			return
 		}
-		entry, first = entry[:0], 0
+		entry = entry[:0]
 	}
-	if first > 0 {
-		p.fail(number, "is cut off: the last line ends in a backslash")
+	if len(entry) > 0 { // the last line ends in a backslash, which Java drops
+		p.addProperty(first, string(entry))
 	}
 }
 

@@ -48,6 +48,16 @@ var samples = []struct {
 	{"app.properties", "# c \\\n! d\ndb.url = jdbc:x://h?a=${b}\nport:1\nname  Zo\\u00eb \\ud83d\\ude42 \nlist=a,\\\n   # b,\\\n   c\\\\\nempty\na\\ b\\=c=\\t\nx/y=\\\\ud83d\n", texts{
 		"db.url": "jdbc:x://h?a=${b}", "port": "1", "name": "Zoë 🙂 ", "list": `a,# b,c\`, "empty": "", "a b=c": "\t", "x/y": `\ud83d`,
 	}},
+	{"repeats.properties", "a=1\nb=x\na : \\u0031\n#---\nb=x\nlist=a,\\\n", texts{"a": "1", "b": "x", "list": "a,"}},
+	{"repeats.env", "A=1\nexport A='1'\n", texts{"A": "1"}},
+	{"repeats.json", `{"a": 1, "db": {"x": [{"k": 1, "k": 1}], "y": 2}, "a": 1, "db": {"y": 2, "x": [{"k": 1}]}}`, texts{
+		"a": "1", "db/x": `[{"k":1}]`, "db/y": "2",
+	}},
+	{"repeats.yaml", "a: 1\nl: [x]\n...\n%YAML  1.2\n---\na: 1\nl: [x]\n", texts{"a": "1", "l": `["x"]`}},
+	{"lists.yaml", "numbers: [0x1f, +1, .5, 1., +1.5]\naxes: [x, y, N, nO]\n", texts{"numbers": "[31,1,0.5,1.0,1.5]", "axes": `["x","y","N","nO"]`}},
+	{"bare.env", "2FA=on\nA=it's\nB=C:\\dir\\new\nC=^\\d+\\.\\d\nD=Server=h;Db=d;\nE=Tom & Jerry | 5\"\nF=['a','b']\nG=\"C:\\path\\.x\"\n", texts{
+		"2FA": "on", "A": "it's", "B": `C:\dir\new`, "C": `^\d+\.\d`, "D": "Server=h;Db=d;", "E": `Tom & Jerry | 5"`, "F": "['a','b']", "G": `C:\path\.x`,
+	}},
 }
 
 func parseNamed(t testing.TB, name string, data []byte) (tree.Tree, error) {
@@ -141,7 +151,22 @@ var unclear = [][2]string{
 	{"A=“x”\n", "f.env:1: A begins with a curly quote"},
 	{"A=1\nB=2\x00\x00", "f.env:2: has a zero byte"},
 	{"a=1\n\na=2\n", "f.properties:3: a already has a value, at f.properties:1"},
-	{"a=1,\\\n", "f.properties:1: is cut off"},
+	{"a: 1\n---\na: '1'\n", "f.yaml:3: a already has a value"},
+	{"a: 1\na: 1\n", "f.yaml:2: a is there twice"},
+	{"a: [1_000]\n", "f.yaml:1: the number at column 5"},
+	{"a: [.inf]\n", "f.yaml:1: the number at column 5"},
+	{"a: [Off]\n", "f.yaml:1: Off in a list"},
+	{"a = 1\na = 1\n", "f.toml:2: a is there twice"},
+	{"{\"a\": 1,\n\"a\": 1,\n\"a\": \"1\"}", "f.json:3: a is there twice, first in line 1"},
+	{"{\"a\": {\"b\": 1},\n\"a\": {\"b\": 2, \"b\": 1}}", "f.json:2: b is there twice"},
+	{`A=-Dx="a b"`, "f.env:1: A has a character with a special meaning"},
+	{`A=a\ b`, "f.env:1: A has a character with a special meaning"},
+	{`A=a\`, "f.env:1: A has a character with a special meaning"},
+	{"A=1;", "f.env:1: A has a character with a special meaning"},
+	{"A=1 && B=2", "f.env:1: A has a character with a special meaning"},
+	{"A=[`pwd`]", "f.env:1: A has a character with a special meaning"},
+	{`A="C:\Users\new"`, "f.env:1: A has a backslash"},
+	{`A="\n\d"`, "f.env:1: A has a backslash"},
 	{"a=1\ndir=C:\\users\n", `f.properties:2: has \u without four`},
 	{"a=\\ud83d\n", `f.properties:1: has a \u escape that is only half`},
 	{"=1\n", "f.properties:1: a name is empty"},
@@ -279,7 +304,7 @@ func TestDirectoryOfFiles(t *testing.T) {
 			t.Errorf("%v\n%s", err, diff)
 		}
 	}
-	_, err := tree.Reader{Files: tree.Merged}.Load(writeFiles(t, texts{"a.yaml": "port: 1", "b.toml": "port = 2", "port": "3"}))
+	_, err := tree.Reader{Files: tree.Merged}.Load(writeFiles(t, texts{"a.yaml": "port: 1", "b.toml": "port = 1", "port": "3"}))
 	if err == nil || strings.Count(err.Error(), "port already has a value, at ") != 2 {
 		t.Errorf("a key in three files: %v", err)
 	}

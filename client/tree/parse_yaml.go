@@ -2,7 +2,6 @@ package tree
 
 import (
 	"encoding/json"
-	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -142,9 +141,12 @@ func (p *parser) yamlToJSON(n *yaml.Node) (v any, ok bool) {
 	case isPlain && jsonNumber().MatchString(n.Value):
 		return json.Number(n.Value), true
 	case isPlain && (n.Tag == intTag || n.Tag == floatTag):
+		if number, isFinite := document.ParseNumber(n.Value); isFinite && yamlNumber().MatchString(n.Value) {
+			return number, true
+		}
 		p.fail(n.Line, "the number at column %d %s", n.Column, unclearInList)
 		return nil, false
-	case isPlain && slices.Contains(reservedWords, strings.ToLower(n.Value)):
+	case isPlain && oldBoolean().MatchString(n.Value):
 		p.fail(n.Line, "%s %s", n.Value, unclearInList)
 		return nil, false
 	}
@@ -152,6 +154,10 @@ func (p *parser) yamlToJSON(n *yaml.Node) (v any, ok bool) {
 }
 
 const unclearInList = "in a list means different things to different programs: put it in quotes if it is text, or else write it as in JSON"
+
+// oldBoolean matches the words that are booleans for the readers of YAML 1.1, and text for those of YAML 1.2.
+// It lacks y and n, which most of both read as text.
+var oldBoolean = lazy.Regexp(`^([Yy]es|YES|[Nn]o|NO|[Oo]n|ON|[Oo]ff|OFF)$`)
 
 // jsonNumber matches the numbers of JSON.
 var jsonNumber = lazy.Regexp(`^-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?$`)

@@ -316,7 +316,7 @@ func TestErrorsNameTheLine(t *testing.T) {
 		file   string
 		line   int
 	}{
-		{tree.YAML, "a: 1\nb: [1,\n0x10]\n", 3},
+		{tree.YAML, "a: 1\nb: [1,\n010]\n", 3},
 		{tree.YAML, "a: 1\nb: [no]\n", 2},
 		{tree.YAML, "a: 1\nb: [{a: 1,\na: 2}]\n", 3},
 		{tree.YAML, "a: 1\nb: !!str 1\n", 2},
@@ -340,7 +340,7 @@ func TestErrorsNameTheLine(t *testing.T) {
 		{tree.JSON, "{}\n{}", 2},
 		{tree.JSON, "[]", 1},
 		{tree.Env, "a=1\nb\n", 2},
-		{tree.Env, "a=1\nb=\"C:\\path\"\n", 2},
+		{tree.Env, "a=1\nb=\"C:\\bin\"\n", 2},
 		{tree.Env, "a=1\nb=\"x\\\ny\"\n", 2},
 		{tree.Env, "a=1\nb=2; c=3\n", 2},
 		{tree.Env, "a=1\nb=$(pwd)\n", 2},

@@ -3,6 +3,7 @@ package textfile
 import (
 	"bytes"
 	"encoding/json"
+	"reflect"
 	"slices"
 	"strconv"
 	"unicode/utf16"
@@ -10,7 +11,7 @@ import (
 )
 
 // JSON returns text as standard JSON, without comments and trailing commas. It refuses what
-// encoding/json would silently change, such as a name that an object has twice.
+// encoding/json would silently change, such as a name with two different values.
 func JSON(name string, text []byte) ([]byte, error) {
 	return JSONUpTo(name, text, MaxEntries)
 }
@@ -27,7 +28,7 @@ func JSONUpTo(name string, text []byte, maxEntries int) ([]byte, error) {
 	if err := CheckJSONSyntax(name, text); err != nil {
 		return nil, err
 	}
-	if err := checkJSONNames(name, text); err != nil {
+	if err := CheckJSONNames(name, text); err != nil {
 		return nil, err
 	}
 	return text, nil
@@ -147,14 +148,17 @@ func escapedUnit(text []byte) rune {
 	return rune(n)
 }
 
-// checkJSONNames finds the first name that an object has twice. The text is valid JSON.
-func checkJSONNames(name string, text []byte) *Error {
-	var open []map[string]int // the offsets of the names in each object that is open
-	var last []byte           // the last string
+// CheckJSONNames finds the first name that an object repeats with another value. Readers disagree on
+// which of the two counts. The text is valid JSON.
+func CheckJSONNames(name string, text []byte) *Error {
+	// A repeat is compared with the latest value, so that a large first one isn't decoded again and again.
+	type offsets struct{ firstName, latestValue int }
+	var open []map[string]offsets // of the names in each object that is open
+	var last []byte               // the last string
 	for i, lastAt := 0, 0; i < len(text); i++ {
 		switch text[i] {
 		case '{':
-			open = append(open, map[string]int{})
+			open = append(open, map[string]offsets{})
 		case '}':
 			open = open[:len(open)-1]
 		case '"':
@@ -163,11 +167,23 @@ func checkJSONNames(name string, text []byte) *Error {
 		case ':':
 			var field string
 			_ = json.Unmarshal(last, &field) // it is valid
-			if first, twice := open[len(open)-1][field]; twice {
-				return Twice(name, field, LineAt(text, lastAt), LineAt(text, first))
+			at, twice := open[len(open)-1][field]
+			if !twice {
+				at.firstName = lastAt
+			} else if !reflect.DeepEqual(firstValue(text[at.latestValue:]), firstValue(text[i+1:])) {
+				return Twice(name, field, LineAt(text, lastAt), LineAt(text, at.firstName))
 			}
-			open[len(open)-1][field] = lastAt
+			at.latestValue = i + 1
+			open[len(open)-1][field] = at
 		}
 	}
 	return nil
+}
+
+// firstValue decodes the valid JSON value that text begins with. Numbers keep their spelling.
+func firstValue(text []byte) (v any) {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	_ = decoder.Decode(&v) // it is valid
+	return v
 }

@@ -154,16 +154,15 @@ func mergedBy(value *yaml.Node) []*yaml.Node {
 	return []*yaml.Node{value}
 }
 
-// versionLine matches the start of a file up to "%YAML 1.2".
-var versionLine = regexp.MustCompile(`^(?:[ \t]*(?:#.*)?\n)*(%)YAML 1\.2`)
+// versionLine matches the line "%YAML 1.2", up to the start of its document.
+var versionLine = regexp.MustCompile(`(?m)^%(YAML[ \t]+1\.2\b.*\n(?:[ \t]*(?:[#%].*)?\n)*---)`)
 
-// withoutVersion turns that line into a comment. The parser can read such files, but refuses the line.
+// withoutVersion turns those lines into comments. The parser can read such files, but refuses the line.
 func withoutVersion(text []byte) io.Reader {
-	found := versionLine.FindSubmatchIndex(text)
-	if found == nil {
-		return bytes.NewReader(text)
+	if bytes.Contains(text, []byte("%YAML")) { // other files are spared the pattern and a copy
+		text = versionLine.ReplaceAll(text, []byte("#$1"))
 	}
-	return io.MultiReader(bytes.NewReader(text[:found[2]]), strings.NewReader("#"), bytes.NewReader(text[found[3]:]))
+	return bytes.NewReader(text)
 }
 
 // needsEscape reports whether r must be escaped. Control characters are not allowed in YAML, and the

@@ -8,26 +8,32 @@ import (
 	"github.com/fencekv/fencekv/client/tree"
 )
 
-// separators match the line that begins another document. In properties, that is a rule of Spring.
-var separators = map[tree.Format]*regexp.Regexp{
-	tree.YAML:       regexp.MustCompile(`^---(\s|$)`),
-	tree.Properties: regexp.MustCompile(`^[#!]---\s*$`),
-}
+var (
+	yamlSeparator       = regexp.MustCompile(`^---(\s|$)`)
+	propertiesSeparator = regexp.MustCompile(`^[#!]---\s*$`) // a rule of Spring
+)
 
 // documentsOfLines returns the number of the document that each line is in, and how many there are.
 // Empty documents don't count, and a line without content has the number 0.
 func documentsOfLines(format tree.Format, text []byte) (numbers []int, count int) {
-	separator := separators[format]
-	if separator == nil {
-		return nil, 1
+	switch format {
+	case tree.YAML:
+		return documentsOfYAML(text)
+	case tree.Properties:
+		return documentsOfProperties(text)
 	}
-	comment := map[tree.Format]string{tree.YAML: "#%", tree.Properties: "#!"}[format]
+	return nil, 1
+}
+
+func documentsOfYAML(text []byte) (numbers []int, count int) {
 	begun := false
 	for line := range bytes.Lines(text) {
-		if found := separator.Find(line); found != nil {
+		if found := yamlSeparator.Find(line); found != nil {
 			line, begun = line[len(found):], false
 		}
-		if line = bytes.TrimSpace(line); len(line) == 0 || !begun && bytes.ContainsAny(line[:1], comment) {
+		line = bytes.TrimSpace(line)
+		isHeading := !begun && bytes.IndexAny(line, "#%") == 0
+		if len(line) == 0 || isHeading {
 			numbers = append(numbers, 0)
 			continue
 		}
@@ -39,11 +45,41 @@ func documentsOfLines(format tree.Format, text []byte) (numbers []int, count int
 	return numbers, count
 }
 
-// onlyDocument empties the lines of all other documents.
-func onlyDocument(name string, format tree.Format, text []byte, document int) (only []byte, err error) {
-	numbers, count := documentsOfLines(format, text)
+// documentsOfProperties divides a file as Spring does. That ignores a separator directly below a comment with the
+// same first character, and one that any comment follows before the next entry.
+func documentsOfProperties(text []byte) (numbers []int, count int) {
+	var commentAbove byte // its first character, or 0
+	var separated, continued bool
+	for line := range bytes.Lines(text) {
+		content := bytes.TrimLeft(bytes.TrimSuffix(line, []byte("\n")), " \t\f")
+		number := 0
+		switch {
+		case continued:
+			number = count
+		case len(content) == 0:
+			commentAbove = 0
+		case propertiesSeparator.Match(line) && line[0] != commentAbove:
+			separated = true
+		case content[0] == '#' || content[0] == '!':
+			commentAbove, separated = content[0], false
+		default:
+			if separated || count == 0 {
+				count++
+			}
+			number, commentAbove, separated = count, 0, false
+		}
+		backslashes := len(content) - len(bytes.TrimRight(content, `\`))
+		continued = number > 0 && backslashes%2 == 1
+		numbers = append(numbers, number)
+	}
+	return numbers, count
+}
+
+// onlyDocument empties the lines of all other documents in a properties file.
+func onlyDocument(name string, text []byte, document int) (only []byte, err error) {
+	numbers, count := documentsOfProperties(text)
 	if document > count {
-		return nil, fmt.Errorf("%s: has no document %d, only %d", name, document, count)
+		return nil, fmt.Errorf("%s: has no document %d, only %d\nAs in Spring, a line #--- begins a document only if no comment is next to it", name, document, count)
 	}
 	for line := range bytes.Lines(text) {
 		if numbers[0] != document {

@@ -115,7 +115,7 @@ func loadFile(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 		imported.Encrypted = t.Encrypted
 		return imported, err
 	case f.document > 0 && format == tree.Properties:
-		if text, err = onlyDocument(name, format, text, f.document); err != nil {
+		if text, err = onlyDocument(name, text, f.document); err != nil {
 			return t, err
 		}
 	case f.document <= 1 && format == tree.YAML && bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) && json.Valid(text):
