@@ -33,8 +33,10 @@ func ExportCommand(a *cli.App) *cobra.Command {
 of one revision. The name of FILE or --format says which. Without FILE they go
 to standard output. Keys that expire are left out.
 
-With --prefix several times, export merges the prefixes as exec does: a key
-under a later one wins. --show-layers hides passwords.
+With --prefix several times, export merges the prefixes, and a later one wins.
+YAML, JSON and TOML have the document that the clients get, in which a value
+and a section replace each other. The other formats and --show-layers keep
+both, as exec does. --show-layers hides passwords.
 ` + help.Details + `
 apply reads the same bytes, types and names back. JSON lists are written as
 lists, binary values as base64, and other content types beside their values. A
@@ -88,7 +90,7 @@ or Node.js may read differently.`,
 				if showLayers {
 					return m.show(ctx, a, c.Client)
 				}
-				t = m.tree()
+				t = m.tree(f)
 			default:
 				t, err = trees.ReadAt(ctx, c.Client, args[0], revision)
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/text/redact"
@@ -80,9 +81,10 @@ func readLayers(ctx context.Context, c *client.Client, layers follow.Layers, rev
 	return all, nil
 }
 
-// tree returns the keys as if they were all under the last prefix. As for exec, a key replaces only one with the same
-// name. One that expires replaces none, because an export leaves it out.
-func (m *merged) tree() *trees.Tree {
+// tree returns the keys as if they were all under the last prefix. A format with sections gets the document of the
+// clients, in which a value and a section replace each other. In a flat one, as for exec, a key replaces only one with
+// the same name. A key that expires replaces none, because an export leaves it out.
+func (m *merged) tree(f tree.Format) *trees.Tree {
 	t := &trees.Tree{Prefix: m.layers.Top(), Values: tree.Tree{}, Leased: tree.Tree{}, Kinds: tree.Kinds{}, Revision: m.stored.Revision}
 	for _, prefix := range m.layers {
 		for name, v := range (follow.Layers{prefix}).Values(m.stored) {
@@ -92,6 +94,13 @@ func (m *merged) tree() *trees.Tree {
 				t.Values[name], t.Kinds[name] = v, k.Kind
 			}
 		}
+	}
+	if treefile.HasTypes(f) {
+		inDocument := m.layers.Document(m.stored)
+		maps.DeleteFunc(t.Values, func(name string, _ tree.Value) bool {
+			_, kept := inDocument[name]
+			return !kept
+		})
 	}
 	return t
 }
