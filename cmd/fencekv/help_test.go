@@ -37,6 +37,9 @@ func TestHelpFits(t *testing.T) {
 			if utf8.RuneCountInString(line) > 80 {
 				t.Errorf("%s is too wide: %s", typed, line)
 			}
+			if strings.Contains(line, "[=true") || strings.Contains(line, "(default false)") {
+				t.Errorf("%s wastes columns on a switch: %s", typed, line)
+			}
 		}
 	}
 }

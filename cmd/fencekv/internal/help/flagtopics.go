@@ -29,7 +29,7 @@ func flagSections(cmd *cobra.Command, flags *pflag.FlagSet) (sections []section)
 			topic.AddFlag(flags.Lookup(name))
 			grouped = append(grouped, name)
 		}
-		sections = append(sections, section{title, topic.FlagUsagesWrapped(helpColumns)})
+		sections = append(sections, section{title, flagUsages(topic)})
 	}
 	others := &pflag.FlagSet{SortFlags: flags.SortFlags}
 	flags.VisitAll(func(f *pflag.Flag) {
@@ -41,5 +41,25 @@ func flagSections(cmd *cobra.Command, flags *pflag.FlagSet) (sections []section)
 	if len(grouped) > 0 {
 		title = "Other flags"
 	}
-	return append(sections, section{title, others.FlagUsagesWrapped(helpColumns)})
+	return append(sections, section{title, flagUsages(others)})
 }
+
+// flagUsages lists flags for the help. pflag adds [=true|false] to each flag of the type bool, which squeezes the
+// descriptions of all into a narrow column. So it gets copies of those flags with another type.
+func flagUsages(flags *pflag.FlagSet) string {
+	shown := &pflag.FlagSet{SortFlags: flags.SortFlags}
+	flags.VisitAll(func(f *pflag.Flag) {
+		copied := *f
+		if f.Value.Type() == "bool" {
+			copied.Value = plainSwitch{f.Value}
+		}
+		shown.AddFlag(&copied)
+	})
+	return shown.FlagUsagesWrapped(helpColumns)
+}
+
+// plainSwitch is a boolean that pflag lists without a value.
+type plainSwitch struct{ pflag.Value }
+
+func (plainSwitch) Type() string     { return "boolfunc" }
+func (plainSwitch) IsBoolFlag() bool { return true }

@@ -141,7 +141,7 @@ func joinSections(sections []section) string {
 }
 
 func globalFlagsHelp(root *cobra.Command) string {
-	return strings.TrimRight(root.PersistentFlags().FlagUsagesWrapped(helpColumns), "\n")
+	return strings.TrimRight(flagUsages(root.PersistentFlags()), "\n")
 }
 
 // description returns the parts of a command's text before and after Details.
