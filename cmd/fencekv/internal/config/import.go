@@ -44,6 +44,7 @@ change keys together, or to delete those that are not in the file, use apply.`,
 		},
 	}
 	f.DefineFormat(cmd)
+	f.DefineRecordKinds(cmd)
 	f.DefineFull(cmd)
 	cmd.Flags().BoolVar(&f.Dry, "dry-run", false, "only show what would change")
 	cmd.Flags().StringVar(&f.Reason, "reason", "", "`text` kept in the history")

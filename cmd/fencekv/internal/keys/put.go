@@ -51,6 +51,9 @@ type, unless you give --content-type. Empty input is refused, because the
 program that should have written it may have failed. For an empty value, give
 '' as the argument, or add --allow-empty.
 
+On standard input, a line that is a boolean or a number loses its line end,
+unless you give --type string or --content-type. Other text stays exact.
+
 A key keeps its type if the text fits. Over a boolean, on, off, yes and no are
 booleans, and other words need --type string. See docs/configure/files.md.`,
 		Example: `  fencekv put app/web/rps 100
@@ -82,6 +85,10 @@ booleans, and other words need --type string. See docs/configure/files.md.`,
 				read := data
 				if data, err = cleanValue(args[0], args[1], read, cmd.Flags().Changed("content-type")); err != nil {
 					return err
+				}
+				isExact := cmd.Flags().Changed("content-type") || document.Type(stated) == document.String
+				if args[1] == "-" && !isExact {
+					data = withoutLineEnd(data)
 				}
 				if len(bytes.Trim(data, "\r\n")) == 0 { // echo prints a line end for a variable that is not set
 					if err := cli.RefuseEmptyInput(cmd, path); err != nil {
@@ -191,6 +198,19 @@ func cleanValue(key, arg string, data []byte, typeGiven bool) ([]byte, error) {
 		return textfile.Decode(name, data)
 	}
 	return data, nil
+}
+
+// withoutLineEnd removes what echo adds to a boolean or number, which would make it a string. Other text stays exact.
+func withoutLineEnd(data []byte) []byte {
+	line, hasEnd := bytes.CutSuffix(data, []byte("\n"))
+	if !hasEnd {
+		return data
+	}
+	line = bytes.TrimSuffix(line, []byte("\r"))
+	if fits(document.Boolean, line) || fits(document.Number, line) {
+		return line
+	}
+	return data
 }
 
 // readValue stops reading as soon as a value is too long for any store, so that a huge file does

@@ -37,13 +37,17 @@ type typeChange struct {
 // warnOfType warns if programs may get the version at a revision with another type than the user expects. It
 // looks afterwards, because only the store knows what its schemas and its level make of a put.
 func (p *typedPut) warnOfType(ctx context.Context, a *cli.App, c *cli.Caller, revision uint64, created bool) {
-	isHarmless := created && p.stated == document.Unknown && (!p.spellsBoolean() || p.value.Type() == document.Boolean)
+	isSwitch := slices.Contains(switchWords, p.word())
+	isHarmless := created && p.stated == document.Unknown && (!isSwitch || p.value.Type() == document.Boolean)
 	if p.statesType() || isHarmless || strings.HasPrefix(p.value.Name, "_") {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, reviewTimeout)
 	defer cancel()
 	change := p.readChange(ctx, c, revision)
+	// A new key may override a boolean of another layer, which only its readers know.
+	mayReplaceBoolean := created || change.wasUnread
+	isMeantAsBoolean := p.spellsBoolean() || isSwitch && mayReplaceBoolean
 	head := fmt.Sprintf("fencekv: warning: %s is now %s", term.Printable(p.value.Name), nameOf(change.now))
 	switch {
 	case p.stated != document.Unknown:
@@ -51,7 +55,7 @@ func (p *typedPut) warnOfType(ctx context.Context, a *cli.App, c *cli.Caller, re
 			cli.Notef(a, "%s despite --type, because a schema has chosen that\n", head)
 		}
 	case change.bySchema:
-	case change.now == document.String && (p.spellsBoolean() || change.wasUnread && slices.Contains(switchWords, p.word())):
+	case change.now == document.String && isMeantAsBoolean:
 		cli.NoteLines(a, p.advice(a, head+", which programs may take for true whatever it says.", document.Boolean, change))
 	case change.before != document.Unknown && change.before != document.String && change.before != change.now:
 		cli.NoteLines(a, p.advice(a, head+", and was "+nameOf(change.before)+".", change.before, change))
@@ -70,8 +74,8 @@ func (p *typedPut) advice(a *cli.App, warning string, wanted document.Type, chan
 		warning += " The value has a newline or a space around it."
 	}
 	value, flag := "VALUE", "--type "+string(wanted)
-	if wanted == document.Boolean && p.spellsBoolean() {
-		value = p.word()
+	if boolean, isSwitch := document.Switch([]byte(p.word())); isSwitch && wanted == document.Boolean {
+		value = string(boolean)
 	}
 	if wanted == document.JSON || wanted != document.Date && (p.plainOnly || !change.confirmed) {
 		flag = "--content-type " + wire.TypeJSON

@@ -43,8 +43,15 @@ func CheckMeanings(w treefile.Tree, have *trees.Tree, changes []tree.Change) err
 	return mistakes
 }
 
-// WarnOfMeanings warns of each change with a $word, which may be a variable or a part of a password.
+// WarnOfMeanings warns of each change with a $word, which may be a variable or a part of a password. It also
+// warns of a new key whose word overrides a boolean, which may be a typo or a mode such as auto.
 func WarnOfMeanings(t treefile.Tree, changes []tree.Change) (warnings []string) {
+	for _, c := range changes {
+		if c.Kind == tree.Add && t.Words[c.Key] {
+			warnings = append(warnings, fmt.Sprintf("%s: warning: %s is a boolean in an earlier file, and programs would take this word for true. "+
+				"Write true or false, unless you mean a string", c.Want.Position, textfile.Quote(c.Key)))
+		}
+	}
 	for _, m := range changedMeanings(t, changes) {
 		if m.MayBeText {
 			warnings = append(warnings, fmt.Sprintf("%s:%d: warning: %s", m.File, m.Line, describeMeaning(t, m)))

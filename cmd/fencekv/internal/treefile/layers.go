@@ -116,6 +116,7 @@ func CoversAny(pattern string, t tree.Tree) bool {
 
 // merge lets a later key replace an earlier one, and a later value or section an earlier section or value.
 func merge(layers []Tree, exclude trees.Patterns) Tree {
+	replaceSwitches(layers)
 	all := make([][]document.Key, len(layers))
 	for i, layer := range layers {
 		for name, v := range layer.Tree {

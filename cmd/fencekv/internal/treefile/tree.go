@@ -48,6 +48,9 @@ type Tree struct {
 	Owner   map[string]int // the layer of each key
 	Exclude trees.Patterns
 
+	// Words is for each of Layers. It has the keys with a word such as auto or flase over a boolean of an earlier layer.
+	Words map[string]bool
+
 	Accepted []Acceptance // see Accept
 
 	// These are for a directory in which each file is a value.
@@ -102,18 +105,23 @@ func (f *Flags) DefineFormat(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.expand, "expand", false, "in each .env file, replace ${NAME} by the value that an earlier line sets")
 	cmd.Flags().StringVar(&f.files, "files", "", "`how` to read the files in DIR: as values (default), as sections named after them, or merged")
 	cmd.Flags().BoolVar(&f.keepNewline, "keep-newline", false, "in DIR, a value is its file byte for byte, with the newline at its end")
+	cmd.Flags().StringVar(&f.from, "from", "", "take the keys under this `prefix` from an export, and put them under PREFIX/")
+}
+
+// DefineRecordKinds defines the flag that the warnings about types advise.
+func (f *Flags) DefineRecordKinds(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.recordKinds, "record-kinds", false, "store the types and names of the file, even for unchanged values or an export without types")
 }
 
 // Define defines all flags, also those that only diff and apply have.
 func (f *Flags) Define(cmd *cobra.Command) {
 	f.DefineFormat(cmd)
-	cmd.Flags().StringVar(&f.from, "from", "", "take the keys under this `prefix` from an export, and put them under PREFIX/")
 	cmd.Flags().StringArrayVar(&f.FromPrefix, "from-prefix", nil, "take the keys from `OTHER/` or OTHER/@REVISION in the store, instead of FILE")
 	cmd.Flags().StringArrayVar(&f.Overrides, "override", nil, "merge the keys of this `file` on top; repeatable, and later ones win")
 	cmd.Flags().BoolVar(&f.expandOverrides, "expand-overrides", false, "like --expand, but only for --override (default: as --expand)")
 	f.overridesFlag = cmd.Flags().Lookup("expand-overrides")
 	cmd.Flags().StringArrayVar(&f.exclude, "exclude", nil, "neither write nor delete the keys that match `PATTERN`; repeatable")
-	cmd.Flags().BoolVar(&f.recordKinds, "record-kinds", false, "store the types and names of the file, even for unchanged values or an export without types")
+	f.DefineRecordKinds(cmd)
 	cmd.Flags().BoolVar(&f.InParts, "in-parts", false, "allow several transactions, for more than 4,000 changes or 4 MiB")
 }
 
