@@ -231,19 +231,17 @@ function bunNeedsFetch() {
     PROXY_VARIABLES.some((name) => process.env[name] || process.env[name.toUpperCase()]);
 }
 
-const DISPATCHER_SYMBOLS = [1, 2].map((n) => Symbol.for(`undici.globalDispatcher.${n}`));
+const DISPATCHER = Symbol.for("undici.globalDispatcher.2");
 const plainDispatchers = new WeakMap();
 
 // Reports whether the program has replaced fetch, or given it a proxy, certificates or a mock.
 // Node.js has no way to ask. So whatever is unfamiliar counts, and no proxy is ever bypassed.
 function isFetchConfigured() {
   if (!/lazyUndici|internal\/deps\/undici/.test(String(globalThis.fetch))) return true;
-  const [first, second] = DISPATCHER_SYMBOLS.map((symbol) => globalThis[symbol]);
-  const wrapsSecond = second && /Dispatcher1Wrapper$/.test(first?.constructor?.name);
-  return (wrapsSecond ? [second] : [first, second]).filter(Boolean).some((dispatcher) => {
-    if (!plainDispatchers.has(dispatcher)) plainDispatchers.set(dispatcher, isPlain(dispatcher));
-    return !plainDispatchers.get(dispatcher);
-  });
+  const dispatcher = globalThis[DISPATCHER];
+  if (!dispatcher) return false;
+  if (!plainDispatchers.has(dispatcher)) plainDispatchers.set(dispatcher, isPlain(dispatcher));
+  return !plainDispatchers.get(dispatcher);
 }
 
 // Reports whether a dispatcher is like an Agent of undici that was made without options.

@@ -4,9 +4,9 @@
 
 import { process } from "./runtime.js";
 
-// Node.js has no function that leaves all stores. It keeps them under symbols with these names: the
-// first up to version 23, and the last in version 26 with --no-async-context-frame.
-const STORE_SYMBOLS = ["kResourceStore", "context_frame", "kAsyncLocalStorageContext"];
+// Node.js has no function that leaves all stores. It keeps them under symbols with these names. The
+// second one is for --no-async-context-frame.
+const STORE_SYMBOLS = ["context_frame", "kAsyncLocalStorageContext"];
 
 // Bun and Deno hide the stores. There the scope has those of the import, so it is made at once.
 const emptyScope = newEmptyScope().catch(() => undefined);

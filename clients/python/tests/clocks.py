@@ -1,7 +1,5 @@
 """Keeps the speed of the machine out of stories in which a call must time out at one step."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """If these fail, a cancelled task leaves a lock held for nobody, or a watch loses a change."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -1,7 +1,5 @@
 """If this fails, a blocked log stops renewals and reports, or a working log misses lines."""
 
-from __future__ import annotations
-
 import textwrap
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """If these fail, a busy program loses its lease, blames a node for its pause, or leaks a lock."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import textwrap

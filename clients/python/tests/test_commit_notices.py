@@ -1,7 +1,5 @@
 """If these fail, the language of a PostgreSQL server decides whether a token is registered."""
 
-from __future__ import annotations
-
 import unittest
 from unittest import mock
 

@@ -1,7 +1,5 @@
 """If these fail, a mistake in a token or a condition lets a write through without it."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """If this fails, a health check breaks in ways that only Python has. The contract has the rules."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import threading

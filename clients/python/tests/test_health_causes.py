@@ -1,7 +1,5 @@
 """If this fails, status shows a cause that has ended, or new reports push out the older ones."""
 
-from __future__ import annotations
-
 import unittest
 
 from fencekv._health import INTERVAL, HealthState, Phase

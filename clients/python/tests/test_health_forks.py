@@ -1,7 +1,5 @@
 """If this fails, a service whose handler forks fails each check, and good changes are undone."""
 
-from __future__ import annotations
-
 import textwrap
 
 from support import Story

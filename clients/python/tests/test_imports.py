@@ -1,7 +1,5 @@
 """If this fails, some modules can be read and changed only together."""
 
-from __future__ import annotations
-
 import ast
 import graphlib
 import unittest

@@ -1,7 +1,5 @@
 """If these fail, a fleet of programs costs a slow cluster so many handshakes that it stays down."""
 
-from __future__ import annotations
-
 import asyncio
 import queue
 import select

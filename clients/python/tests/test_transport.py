@@ -1,7 +1,5 @@
 """If these fail, the client misreads a response, damages a request, or hides it from tracers."""
 
-from __future__ import annotations
-
 import http.client
 import io
 import random

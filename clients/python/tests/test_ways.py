@@ -3,8 +3,6 @@
 If one fails, a program loses its lock at a healthy cluster, or costs a slow one more handshakes.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import queue

@@ -133,8 +133,7 @@ const programs = {
     assert.equal(await usesFetch(), true, "with a replaced fetch");
     globalThis.fetch = original;
 
-    const [slot] = [2, 1].map((n) => Symbol.for(`undici.globalDispatcher.${n}`))
-      .filter((each) => globalThis[each]);
+    const slot = Symbol.for("undici.globalDispatcher.2");
     const Agent = globalThis[slot].constructor;
     globalThis[slot] = new Agent({ connect: { ca: "" } });
     assert.equal(await usesFetch(), true, "with certificates");
