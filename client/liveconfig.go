@@ -38,8 +38,9 @@ type ConfigOptions[T any] struct {
 	// Check is then repeated with a backoff, and rollouts see the refusal only after this time. The retries
 	// continue until the document changes. FollowConfig waits that long too, unless it can start from the cache.
 	RetryCheckFor time.Duration
-	// OnChange gets each value after the first, once it is current. An error or a panic refuses it, and the
-	// previous value becomes current again.
+	// OnChange gets each value after the first, once it is current. An error or a panic refuses it. The previous
+	// value then becomes current again, and OnChange gets it at once, to take back what it has done. If that fails
+	// too, the consumer stays refused until a call succeeds. The undo or the next change makes that call.
 	OnChange func(*T) error
 	// OnError gets each refusal, each [CutOffError], a key in two spellings, and trouble with
 	// the cache or the reports. Default: a warning to log/slog. Warnings about unused keys always go there.
@@ -73,6 +74,7 @@ type LiveConfig[T any] struct {
 	store   string
 	warned  map[bind.Warning]bool // about the last document that was decoded
 	good    configDocument        // of current
+	torn    bool                  // the last call of OnChange has failed, so the program may have parts of two values
 	refusal configRefusal         // zero if the newest answer was accepted
 	retries checkRetries
 	origins map[string]string // from which spans were made
@@ -232,7 +234,7 @@ func (l *LiveConfig[T]) receive(a *configAnswer) {
 	switch {
 	case a.verdict != nil:
 		l.refusal = configRefusal{why: a.verdict}
-	case document.equals(l.good) && l.bindsAlike(document, l.good):
+	case l.isCurrent(document) && !l.torn:
 		l.good = document
 		l.refusal = configRefusal{}
 	default:
@@ -299,12 +301,29 @@ func (l *LiveConfig[T]) use(d configDocument) configRefusal {
 	}
 	if previous := l.current.Swap(value); previous != nil {
 		if err := l.call(l.options.OnChange, value); err != nil {
-			l.current.Store(previous)
-			return configRefusal{document: d, why: err}
+			return configRefusal{document: d, why: l.goBack(d, previous, err)}
 		}
 	}
-	l.good = d
+	l.good, l.torn = d, false
 	return configRefusal{}
+}
+
+// goBack returns to the previous value after OnChange has failed, and returns the reason for the refusal.
+func (l *LiveConfig[T]) goBack(refused configDocument, previous *T, why error) error {
+	l.current.Store(previous)
+	l.torn = true
+	if l.isCurrent(refused) { // OnChange has just failed with these very values
+		return why
+	}
+	if err := l.call(l.options.OnChange, previous); err != nil {
+		return fmt.Errorf("%w (OnChange fails with the previous values too: %w)", why, err)
+	}
+	l.torn = false
+	return why
+}
+
+func (l *LiveConfig[T]) isCurrent(d configDocument) bool {
+	return d.equals(l.good) && l.bindsAlike(d, l.good)
 }
 
 // call runs the program's code. A value that makes it panic must not end every instance at once.

@@ -133,7 +133,9 @@ func TestLiveConfigCallbacks(t *testing.T) {
 			if s.Mode == "hunter2" {
 				panic("no way from swordfish to hunter2")
 			}
-			config.Load().Close()
+			if s.Mode == "last" {
+				config.Load().Close()
+			}
 			return nil
 		}}))
 		if _, err := c.Client().Put(t.Context(), "web/mode", []byte("[42]"), client.ContentType(wire.TypeJSON)); err != nil {

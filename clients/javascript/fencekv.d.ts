@@ -447,7 +447,11 @@ export interface ConfigOptions<T = any> extends HealthOptions {
    * production. Default: true.
    */
   strictCache?: boolean;
-  /** Gets each value after the first. An exception refuses it, and brings back the previous one. */
+  /**
+   * Gets each value after the first. An exception or a rejection refuses it, and `onChange` then
+   * gets the previous value again. If that fails too, the consumer stays refused until a call
+   * succeeds.
+   */
   onChange?: (value: Checked<T>) => unknown;
   /** Gets refusals, outages and trouble with the cache. Default: a warning on the console. */
   onError?: (error: any) => unknown;

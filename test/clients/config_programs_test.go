@@ -81,12 +81,16 @@ func startGoConsumer(crash chan<- struct{}) (*client.LiveConfig[goSettings], err
 		return nil, err
 	}
 	verdicts := bufio.NewScanner(os.Stdin)
+	var failures int // that the listener still has to give
 	return client.FollowConfig(context.Background(), c, client.ConfigOptions[goSettings]{
 		Layers: listIn("LAYERS"), Optional: listIn("OPTIONAL"), Name: os.Getenv("NAME"), Cache: os.Getenv("CACHE"),
 		RetryCheckFor: retry,
 		Check: func(s *goSettings) error {
 			fmt.Println("check", s)
 			verdicts.Scan()
+			if _, err := fmt.Sscanf(verdicts.Text(), "fail %d", &failures); err == nil {
+				return nil
+			}
 			if verdict := verdicts.Text(); verdict != "accept" && verdict != "crash" {
 				return errors.New(verdict)
 			}
@@ -97,7 +101,14 @@ func startGoConsumer(crash chan<- struct{}) (*client.LiveConfig[goSettings], err
 			if verdicts.Text() == "crash" {
 				close(crash)
 			}
-			return nil
+			if failures == 0 {
+				return nil
+			}
+			failures--
+			if failures == 0 { // so that "fail 2" has an error and a panic
+				panic("halfway")
+			}
+			return errors.New("halfway")
 		},
 	})
 }

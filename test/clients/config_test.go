@@ -19,7 +19,8 @@ import (
 // RETRY_MS and TIMEOUT_MS. ANY_CACHE switches the strict cache off. With FORK, they wait for a child process before they have
 // started. They print these lines, where V is the fields mode and db.id of a document:
 //
-//	check V      and read a verdict, as a [consumer] does. With "crash", they die after "change"
+//	check V      and read a verdict, as a [consumer] does. With "crash", they die after "change".
+//	             With "fail N", the next N calls of their listener fail. Java's program lacks that verdict
 //	started V    or "failed CODE"
 //	change V
 //	stopped V    after SIGTERM has closed the follower

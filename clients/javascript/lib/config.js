@@ -24,6 +24,7 @@ export class Config {
   #retries;
   #closed = new AbortController();
   #current; // the value in use, and its identity
+  #isTorn = false; // onChange has failed, so the program may have parts of two values
   #refused; // the identity of the last offer and the reason, if it was refused
   #saved; // the identity in the cache
   #store;
@@ -139,7 +140,7 @@ export class Config {
     this.#retries.offer = undefined;
     if (offer.store !== this.#store) this.#retries.first = undefined;
     if (flaw) return this.#refuse(offer, flaw, flaw.message);
-    if (identity !== this.#current?.identity) {
+    if (identity !== this.#current?.identity || this.#isTorn) {
       // A refused document is tried again, but a rollout must not miss the refusal.
       const isNew = identity !== this.#refused?.identity;
       if (isNew && !offer.skipTrying) await this.#report("trying", offer);
@@ -203,9 +204,24 @@ export class Config {
       if (previous) await onChange?.(this.current);
     } catch (error) {
       this.#current = previous;
+      if (accepted.identity !== previous.identity) await this.#restoreListener();
       throw error;
     }
+    this.#isTorn = false;
     this.#reporter.mask?.accept();
+  }
+
+  // Lets onChange take back what it has done with a refused value.
+  async #restoreListener() {
+    if (this.#closed.signal.aborted) return;
+    const { onChange } = this.#options;
+    try {
+      await onChange(this.current);
+      this.#isTorn = false;
+    } catch (error) {
+      if (!this.#isTorn) this.#warn(error, "onChange fails with the previous values too");
+      this.#isTorn = true;
+    }
   }
 
   /** @param {string} state @param {ConfigOffer} offer @param {string} [reason] */

@@ -43,7 +43,8 @@ class Config(Story):
         def on_change(value):
             if value["n"] == 2:
                 raise SystemExit(1)
-            config.close()
+            if value["n"] == 3:
+                config.close()
 
         config = self.kv.config(self.layer, on_change=on_change, on_error=errors.put)
         self.other.put(self.layer + "n", "2")
@@ -52,6 +53,40 @@ class Config(Story):
         self.other.put(self.layer + "n", "3")
         wait_for(lambda: not self.reports() and "fencekv config" not in str(threading.enumerate()))
         self.assertEqual(config.current, {"n": 3})
+
+    def test_on_change_goes_back_after_any_exception(self):
+        calls, errors = [], queue.SimpleQueue()
+
+        def on_change(value):
+            calls.append((value["n"], config.current["n"]))
+            if value["n"] == 2:
+                raise asyncio.CancelledError  # is no Exception
+
+        with self.kv.config(self.layer, on_change=on_change, on_error=errors.put) as config:
+            self.other.put(self.layer + "n", "2")
+            self.assertIsInstance(errors.get(timeout=PATIENCE).__cause__, asyncio.CancelledError)
+            self.assertEqual(calls, [(2, 2), (1, 1)])
+
+    def test_child_of_a_torn_parent_calls_on_change(self):
+        code = """
+            import queue
+            fencekv._config._RESUME_TIMEOUT = 60
+            parent, errors = os.getpid(), queue.Queue()
+            def on_change(value):
+                if os.getpid() == parent:
+                    raise ValueError
+                print("the child gets", value)
+            config = kv.config(key + "/", on_change=on_change, on_error=errors.put)
+            for value, failures in ("2", 2), ("1", 1):
+                kv.put(key + "/n", value)
+                for _ in range(failures):
+                    errors.get()
+            if not os.fork():
+                config.current
+                sys.exit()
+            os.wait()
+        """
+        self.assert_prints(self.worker(code), "the child gets {'n': 1}")
 
     def test_cache_keeps_digits_and_spares_a_pipe(self):
         share, errors = "0.10000000000000000001", []

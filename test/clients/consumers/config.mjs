@@ -10,19 +10,26 @@ const input = createInterface({ input: process.stdin });
 const verdicts = input[Symbol.asyncIterator]();
 const show = (event, { mode, db }) => console.log(`${event} ${mode} ${db.id}`);
 let verdict;
+let failures = 0; // that the listener still has to give
 
 async function check(document) {
   show("check", document);
   verdict = (await verdicts.next()).value;
-  if (!["accept", "crash"].includes(verdict)) throw new RangeError(verdict);
+  if (verdict?.startsWith("fail ")) failures = Number(verdict.slice("fail ".length));
+  else if (!["accept", "crash"].includes(verdict)) throw new RangeError(verdict);
 }
 
 function onChange(document) {
   show("change", document);
-  if (verdict !== "crash") return;
-  setTimeout(() => {
-    throw new Error("crash");
-  });
+  if (verdict === "crash") {
+    setTimeout(() => {
+      throw new Error("crash");
+    });
+  }
+  if (failures === 0) return undefined;
+  failures--;
+  if (failures > 0) throw new Error("halfway"); // so that "fail 2" has an exception and a rejection
+  return Promise.reject(new Error("halfway"));
 }
 
 const kv = Client.fromEnv({ timeoutMs: Number(TIMEOUT_MS) });

@@ -11,6 +11,7 @@ import fencekv
 
 ends = queue.SimpleQueue()
 verdicts = []
+failures = []  # that the listener still has to raise
 
 
 def show(event, document):
@@ -20,7 +21,10 @@ def show(event, document):
 def check(document):
     show("check", document)
     verdicts.append(os.read(0, 1000).decode().strip())  # sys.stdin has a lock, which the exit needs
-    if verdicts[-1] not in ("accept", "crash"):
+    if verdicts[-1].startswith("fail "):
+        count = int(verdicts[-1].removeprefix("fail "))
+        failures.extend(ValueError("halfway") for _ in range(count))
+    elif verdicts[-1] not in ("accept", "crash"):
         raise ValueError(verdicts[-1])
 
 
@@ -28,6 +32,13 @@ def on_change(document):
     show("change", document)
     if verdicts[-1] == "crash":
         ends.put("crash")
+    if failures:
+        raise failures.pop()
+
+
+async def on_change_in_loop(document):
+    await asyncio.sleep(0)
+    on_change(document)
 
 
 def follow(kind):
@@ -38,7 +49,7 @@ def follow(kind):
         cache=os.environ["CACHE"],
         check=check,
         retry_check_for=int(os.environ["RETRY_MS"]) / 1000,
-        on_change=on_change,
+        on_change=on_change if kind is fencekv.Client else on_change_in_loop,
         **({"strict_cache": False} if os.environ["ANY_CACHE"] else {}),
     )
 

@@ -37,6 +37,7 @@ export default {
     const seen = [];
     async function onChange({ n }) {
       if (n === 2) throw new RangeError("no");
+      if (n === 1) return;
       await config.close();
       seen.push("closed");
     }

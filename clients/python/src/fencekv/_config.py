@@ -159,6 +159,7 @@ class _Follower:
         # After the start, only the thread changes these.
         self._current: _Value | None = None
         self._settled: _Value | None = None  # the last value that every consumer may run
+        self._is_torn = False  # on_change may have applied parts of another value than _current
         self._readable_at = 0.0
         self._refused = "", ""  # the digest of the last offer and the reason, if it was refused
         self._saved = ""  # the digest in the cache
@@ -192,8 +193,7 @@ class _Follower:
         assert self._settled
         child = _Follower(self._options)
         child._current = child._settled = self._settled
-        if self._current is not self._settled:  # on_change has to undo the parent's value
-            child._current = self._settled._replace(digest="")
+        child._is_torn = self._is_torn or self._current is not self._settled
         child._saved = self._saved
         child._readable_at = time.monotonic() + _RESUME_TIMEOUT
         return child
@@ -280,7 +280,7 @@ class _Follower:
             self._retries.first = None
         if offer.flaw:
             return self._refuse(offer, offer.flaw, offer.flaw.problem.get("detail", ""))
-        if not self._current or offer.digest != self._current.digest:
+        if self._is_torn or not self._current or offer.digest != self._current.digest:
             # A refused document is tried again, but a rollout must not miss the refusal.
             if offer.digest != self._refused[0] and not offer.skips_trying:
                 self._report("trying", offer)
@@ -330,12 +330,26 @@ class _Follower:
         if self._options.on_change:
             self._errors.flush()  # or on_error would get an earlier refusal after this change
         previous, self._current = self._current, _Value(digest, value)
+        if not previous:
+            return
+        was_torn, self._is_torn = self._is_torn, True  # also for a child that is forked meanwhile
         try:
-            if previous:
-                self._call(self._options.on_change, value)
-        except BaseException:
+            self._call(self._options.on_change, value)
+        except BaseException as error:
             self._current = previous
+            if isinstance(error, Exception) and digest != previous.digest:
+                self._restore_listener(previous.value, was_torn)
             raise
+        self._is_torn = False
+
+    def _restore_listener(self, value: object, was_torn: bool) -> None:
+        """Let on_change take back what it has done with a refused value."""
+        try:
+            self._call(self._options.on_change, value)
+            self._is_torn = False
+        except Exception as error:
+            if not was_torn:
+                self._warn(error, "on_change fails with the previous values too")
 
     def _call(self, function: Callable[[Any], object] | None, argument: object) -> object:
         """Call a function of the program. close doesn't interrupt the requests that it makes."""
@@ -344,10 +358,14 @@ class _Follower:
         try:
             with _cancel.postponed():
                 return function(argument)
-        except SystemExit as error:
+        except (Exception, KeyboardInterrupt, _cancel.Cancelled):
+            raise
+        except BaseException as error:  # such as gevent's Timeout, which would end the follower
             if not self._thread.ident:  # the caller of start gets it
                 raise
-            raise RuntimeError("sys.exit can't end the program from a thread") from error
+            if isinstance(error, SystemExit):
+                raise RuntimeError("sys.exit can't end the program from a thread") from error
+            raise RuntimeError(f"the callback has raised {type(error).__name__}") from error
         finally:
             _fork.halt_if_inherited()
 
