@@ -18,6 +18,7 @@ from ._cancel import Scope, check
 from ._client import Client
 from ._consumer import Consumer
 from ._errors import Error
+from ._fork import check_interpreter
 from ._health import DEFAULT_WITHIN
 from ._health_function import check_arguments, on_running_loop
 from ._jobs import Block, Job, in_new_thread
@@ -82,6 +83,7 @@ def _deferred(
 
 async def _iterate(endless: Generator[_T, None, None]) -> AsyncGenerator[_T, None]:
     """Yield the items of a blocking generator, and close it at the end."""
+    check_interpreter()
     scope = Scope()
     try:
         while True:
@@ -98,6 +100,7 @@ async def _consume(
     health: Callable[[], object] | None,
 ) -> AsyncGenerator[Tree, None]:
     """Like _iterate, but report runs in the event loop, and the end waits for the last report."""
+    check_interpreter()
     loop, scope = asyncio.get_running_loop(), Scope()
 
     async def call(tree: Tree) -> None:

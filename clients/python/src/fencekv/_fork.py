@@ -6,6 +6,7 @@ halt_if_inherited after each wait.
 """
 
 import _socket
+import _thread
 import os
 import socket
 import threading
@@ -27,6 +28,7 @@ _sockets: weakref.WeakKeyDictionary[socket.socket, os.stat_result] = weakref.Wea
 
 def thread(function: Callable[[], object], name: str = "fencekv") -> threading.Thread:
     """Return a daemon thread that runs only in this process. The caller starts it."""
+    check_interpreter()
     pid = os.getpid()
 
     def run() -> None:
@@ -38,6 +40,20 @@ def thread(function: Callable[[], object], name: str = "fencekv") -> threading.T
             halt_if_inherited()
 
     return threading.Thread(target=run, name=name, daemon=True)
+
+
+def check_interpreter() -> None:
+    """Raise RuntimeError in a subinterpreter that forbids daemon threads.
+
+    Other threads would not do: a lock or config that is still open would keep the interpreter from
+    ending, and the lock would be renewed forever.
+    """
+    if not _thread.daemon_threads_allowed():
+        raise RuntimeError(
+            "this needs a daemon thread, which a subinterpreter can't have\n"
+            "Keep locks, configs, registrations, followers and async watches in the main "
+            "interpreter, and pass the token or the values to your workers."
+        )
 
 
 def is_own_thread() -> bool:

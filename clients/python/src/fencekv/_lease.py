@@ -203,6 +203,7 @@ def _ends_lease(failure: Failure) -> bool:
 
 def acquire(caller: Caller, resource: str, call: Call, grace: float) -> Lease:
     """Take a lock. If that fails, make sure that it isn't granted to a caller that has left."""
+    _fork.check_interpreter()  # before the grant, which nobody could renew
     lease = None
     try:
         lease = Lease(caller, _await_grant(caller, call), grace)
