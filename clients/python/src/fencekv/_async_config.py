@@ -96,6 +96,7 @@ class AsyncConfig(Generic[_T]):
             return
         if self._stopping:
             config.stopping()
+        config._become_consumer()
         started.set_result(None)
         self._leave.wait()
         config._end(self._orderly)

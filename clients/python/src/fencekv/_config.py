@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from . import _cancel, _exit, _fork, _fork_gate, _health_function, _log
+from . import _cancel, _exit, _fork, _fork_gate, _health_function, _log, _multiprocessing
 from ._cache import Cache
 from ._caller import Caller, backoff
 from ._check_retries import CheckRetries
@@ -74,6 +74,7 @@ class Config(Generic[_T]):
         """The last value that the program has accepted. Read it once for each piece of work.
 
         This sends no request. Only the first read in a forked child waits up to 3 s for the store.
+        A forked child, or any child of multiprocessing, becomes a consumer with its first read.
         """
         follower = self._followers.get(os.getpid()) or self._resume()
         value: _T = follower.read()
@@ -102,6 +103,7 @@ class Config(Generic[_T]):
         self._end(_exit.is_caller_orderly(failed))
 
     def __enter__(self) -> Config[_T]:
+        self._become_consumer()
         return self
 
     def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
@@ -109,6 +111,11 @@ class Config(Generic[_T]):
 
     def __repr__(self) -> str:
         return f"<Config of {self._options.layers!r}>"
+
+    def _become_consumer(self) -> None:
+        """A block is no side effect of an import. A server's worker enters it while it is idle."""
+        if follower := self._followers.get(os.getpid()):
+            follower.become_consumer()
 
     def _end(self, orderly: bool) -> None:
         self._closed = True
@@ -139,7 +146,7 @@ class _Value(NamedTuple):
 
 
 class _Follower:
-    """The consumer of one process. It has no mutex that a fork or a signal could find locked."""
+    """The consumer of one process. No fork or signal can make it wait for a mutex forever."""
 
     def __init__(self, options: Options) -> None:
         self._options = options
@@ -170,6 +177,8 @@ class _Follower:
 
     def start(self) -> None:
         """Get the first value from the store, or else from the cache."""
+        if _multiprocessing.is_child():  # it may only import the module, and its pool will kill it
+            self._reporter.keep_silent()
         try:
             if self._options.cache and (flaw := self._options.cache.find_flaw()):
                 self._warn(flaw, "problem with the cache")
@@ -181,6 +190,8 @@ class _Follower:
                     break
                 if not self._retries.delays_refusal():
                     self._report_first_failure()
+                    self._reporter.end_silence()  # values that stop a start do make a difference
+                    self._reporter.await_put()
                     raise error
                 _cancel.sleep(max(self._retries.wait(), 0.1))
             self.follow_in_thread()
@@ -202,7 +213,13 @@ class _Follower:
         self._forget_exit = _exit.at_exit(self.close)
         self._thread.start()
 
+    def become_consumer(self) -> None:
+        if self._reporter.is_silent() and os.getpid() == self._pid:
+            with suppress(RuntimeError):  # no thread starts while the program exits
+                self._reporter.end_silence()
+
     def read(self) -> Any:
+        self.become_consumer()
         if not _health_function.is_caller():  # a check doesn't show that a parent uses the values
             self._forks_at_read = _fork.count()
             if self._forks_at_read == self._forks_at_start:

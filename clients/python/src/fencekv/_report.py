@@ -2,6 +2,7 @@
 
 import json
 import secrets
+import threading
 import time
 from collections.abc import Callable, Iterable
 from typing import Any
@@ -20,7 +21,7 @@ FAILED = "the consumer has failed"
 class Reporter:
     """Keeps the newest report in a registered key. put builds the call that stores a value.
 
-    One thread sends. Any thread or signal handler may close.
+    One thread sends. Any thread or signal handler may close, or end the silence.
     """
 
     def __init__(
@@ -41,8 +42,11 @@ class Reporter:
         self._register = register
         self._registration: ReportKey | None = None
         self._farewell: str | None = None  # set by the first close
+        self._silence: list[None] = []  # unlike a flag, it has an atomic pop
+        self._mutex = threading.Lock()  # guards the next two. Only send and end_silence take it
         self._said: dict[str, object] = {"name": name, "prefixes": prefixes, "stages": True}
-        self._said.update(startedMs=int(time.time() * 1000), running=0)
+        self._said.update(startedMs=_now_ms(), running=0)
+        self._store = ""
         self._check: HealthCheck | None = None
         self._published: dict[str, object] = {}  # with a check, its mutex guards this
 
@@ -52,6 +56,26 @@ class Reporter:
         """Give the consumer a health check, before the first send."""
         self._check = HealthCheck(health, within, only_forks, self._publish)
 
+    def keep_silent(self) -> None:
+        """Only remember what is sent, and run no health check. Call this before the first send."""
+        self._silence.append(None)
+
+    def is_silent(self) -> bool:
+        return bool(self._silence)
+
+    def end_silence(self) -> None:
+        """Report the last state and all later ones. This doesn't wait for the store."""
+        try:
+            self._silence.pop()
+        except IndexError:  # it was not silent, or another thread or a signal handler was faster
+            return
+        with self._mutex:
+            if not self._registration:  # send may have been faster
+                self._said = {**self._said, "startedMs": _now_ms()}
+            if "state" in self._said and self._farewell is None:
+                self._pass_on()
+        self._remove_if_closed()
+
     def send(
         self, state: str, store: str, revision: int, held: list[int], **fields: object
     ) -> None:
@@ -59,21 +83,26 @@ class Reporter:
 
         The fields stay in later reports, apart from the reason.
         """
-        said: dict[str, object] = {**self._said, "reason": "", **fields}
-        said.update(state=state, revision=revision, held=held)
-        if state == "healthy":
-            said.update(running=revision, runningHeld=held)
-        if said == self._said or self._farewell is not None:
-            return
-        self._said = said
-        is_first = not self._registration
-        if self._check:
-            self._check.tell(said, store)
-        else:
-            self._publish(said)
+        with self._mutex:
+            said: dict[str, object] = {**self._said, "reason": "", **fields}
+            said.update(state=state, revision=revision, held=held)
+            if state == "healthy":
+                said.update(running=revision, runningHeld=held)
+            if said == self._said or self._farewell is not None:
+                return
+            self._said, self._store = said, store
+            if self.is_silent():
+                return
+            is_first = not self._registration
+            self._pass_on()
         if is_first:
             self._remove_if_closed()
-        if state != "healthy" and self._registration:
+        if state != "healthy":
+            self.await_put()
+
+    def await_put(self) -> None:
+        """Wait a moment until the store has the newest report."""
+        if self._registration:
             self._registration.await_put()
 
     def is_refusing_all(self) -> bool:
@@ -91,6 +120,12 @@ class Reporter:
         self.stop_checks()
         self._remove_if_closed()
 
+    def _pass_on(self) -> None:
+        if self._check:
+            self._check.tell(self._said, self._store)
+        else:
+            self._publish(self._said)
+
     def _publish(self, report: dict[str, object]) -> None:
         if report == self._published or self._farewell is not None:
             return
@@ -107,6 +142,10 @@ class Reporter:
     def _remove_if_closed(self) -> None:
         if self._registration and self._farewell is not None:
             self._registration.leave(self._farewell)
+
+
+def _now_ms() -> int:
+    return int(time.time() * 1000)
 
 
 class CheckReturnedFalse(ValueError):
