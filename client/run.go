@@ -27,8 +27,11 @@ type RunOptions struct {
 	// Zone is the time zone of the calendar. It should be that of your scheduler, and the same on all
 	// machines. Default: that of At.
 	Zone *time.Location
-	// Number names the run instead, for example by the count of commits. It can have up to 15 digits.
+	// Number names the run instead, for example by the Unix time of a commit. It can have up to 15 digits.
 	Number uint64
+	// Commit is the ID of the commit that Number stands for. If another commit has started a run with
+	// the same number, this run fails instead of being skipped or repeated. Default: none is compared.
+	Commit string
 	// OverdueAfter is the time without a success after which metrics report the job as overdue. Default:
 	// one and a half periods, and never with a Number.
 	OverdueAfter time.Duration
@@ -123,12 +126,14 @@ func (c *Client) StartRun(ctx context.Context, resource string, o RunOptions) (*
 
 // dueRun checks the options, and returns the run that they name.
 func (o *RunOptions) dueRun(resource string) (jobs.Run, error) {
-	run, key := jobs.Run{Number: o.Number, MaxRuntimeMs: o.Lock.MaxRuntime.Milliseconds()}, jobs.RecordKey(resource)
+	run, key := jobs.Run{Number: o.Number, Commit: o.Commit, MaxRuntimeMs: o.Lock.MaxRuntime.Milliseconds()}, jobs.RecordKey(resource)
 	switch {
 	case (o.Period == 0 && o.Months == 0) == (o.Number == 0):
 		return run, errors.New("a run needs either a period or a number")
 	case o.Number > wire.MaxNumber:
 		return run, errors.New("a run number can have up to 15 digits")
+	case o.Commit != "" && o.Number == 0:
+		return run, errors.New("only a run with a number can have a commit")
 	case o.OverdueAfter < 0:
 		return run, errors.New("the time until a job is overdue must not be negative")
 	case o.Lock.Slots != 0:

@@ -10,8 +10,7 @@
 #   change. A cancel that comes only as SIGKILL, as in a job with container:, stops no rollout.
 #   To stop one, on-call runs: fencekv rollout abort cfg/prod/
 # - --run stops the rerun of an old commit, unless that is from before you added the flag. Its number
-#   counts the commits, which needs the history. If the store has a higher one from another counter,
-#   add a constant. Never commit --force-run, because a rerun of that commit would go backwards.
+#   is the commit's time. Never commit --force-run, because a rerun of that commit would go backwards.
 # - trailers.sh lets a commit message ask for --replace-hotfix or --accept-file. It needs the history.
 # - Keep queue: max. Without it, a push cancels the run that waits, and that run's trailers are lost.
 #   Up to 100 runs then wait, so approve or reject each release.
@@ -48,7 +47,7 @@ jobs:
       - uses: actions/checkout@v4
         with: {fetch-depth: 0}
       - id: commit
-        run: echo "number=$(git rev-list --count HEAD)" >>"$GITHUB_OUTPUT"
+        run: echo "number=$(git log -1 --format=%ct)" >>"$GITHUB_OUTPUT"
       - run: exec ./trailers.sh fencekv apply staging.target.yaml --yes --run "$RUN_NUMBER" --reason "$MESSAGE"
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_STAGE }}

@@ -6,8 +6,8 @@
 #   ./pipeline.sh stage REASON     rolls out to staging, and then saves prod.plan
 #   ./pipeline.sh release REASON   rolls out prod.plan
 #
-# Set RUN_NUMBER to $(git rev-list --count HEAD) in a full clone, so that the rerun of an old commit
-# changes nothing. The counter of your CI won't do, because a restart gets a new number.
+# Set RUN_NUMBER to the commit's time, $(git log -1 --format=%ct), so that the rerun of an old
+# commit changes nothing. The counter of your CI won't do, because a restart gets a new number.
 #
 # In a step of CI, write "exec ./pipeline.sh ...". Cancel signals only the step's shell, and apply must
 # get that signal to undo its change. After SIGKILL, the leader continues the rollout. To stop it,

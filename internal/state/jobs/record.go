@@ -4,10 +4,11 @@
 // The record is an ordinary key that the job's lock covers. Holders write it with their token, so the
 // store needs to know nothing of jobs. Nodes only read it, for their metrics.
 //
-// The Java client has the same rule. Both pass test/clients/contract/jobs.json.
+// The Java client has the same rule, but knows no commits. Both pass test/clients/contract/jobs.json.
 package jobs
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -56,6 +57,7 @@ const (
 // Run is the latest attempt at one period or number.
 type Run struct {
 	Number uint64 `json:"number,omitempty"`
+	Commit string `json:"commit,omitempty"` // that Number stands for, if it is known
 	Period
 
 	State        string    `json:"state"`
@@ -105,6 +107,7 @@ func Started(before *Record, run Run, overdueAfter time.Duration) *Record {
 		r = *before
 		if order, comparable := compare(&run, &r.Newest); comparable && order == 0 {
 			run.Attempt += r.Newest.Attempt
+			run.Commit = cmp.Or(run.Commit, r.Newest.Commit)
 			if run.LengthMs == r.Newest.LengthMs {
 				run.Period = r.Newest.Period // the run keeps its ID in another time zone
 			}

@@ -21,6 +21,17 @@ const (
 	Older               // a newer run has started
 )
 
+// OtherCommitError means that two commits have the same number. Nobody knows which is newer, so a skip could lose a
+// deploy, and a start could go backwards.
+type OtherCommitError struct {
+	Number          uint64
+	Recorded, Given string
+}
+
+func (e *OtherCommitError) Error() string {
+	return fmt.Sprintf("run %d has started for commit %.12s, but this is commit %.12s", e.Number, e.Recorded, e.Given)
+}
+
 // CheckClock returns an error if the period of run is far ahead of the cluster's time now.
 func CheckClock(run *Run, now time.Time) error {
 	if ahead := run.From.Sub(now); ahead > maxAhead {
@@ -68,11 +79,15 @@ func Decide(r *Record, run *Run, now time.Time) (Verdict, error) {
 		return 0, fmt.Errorf("the record has run %s, which is ahead of the cluster's clock", r.Newest.ID())
 	case order < 0:
 		return Older, nil
+	case order == 0 && areOtherCommits(run.Commit, r.Newest.Commit):
+		return 0, &OtherCommitError{Number: run.Number, Recorded: r.Newest.Commit, Given: run.Commit}
 	case order == 0 && r.Newest.State == Done:
 		return AlreadyDone, nil
 	}
 	return Start, nil
 }
+
+func areOtherCommits(a, b string) bool { return a != "" && b != "" && a != b }
 
 // compare says whether run is older than newest, the same, or newer. A period and a number have no order.
 //

@@ -148,6 +148,9 @@ func lock(a *cli.App, cmd *cobra.Command, cfg lockConfig) error {
 	if err := cfg.validate(); err != nil {
 		return cli.ExitWith(a, proc.ExitFailed, err)
 	}
+	if err := cfg.once.complete(cmd.Context(), a); err != nil {
+		return cli.ExitWith(a, proc.ExitFailed, fmt.Errorf("lock %s: %w", cfg.name, err))
+	}
 	c, err := a.Caller()
 	if err != nil {
 		return cli.ExitWith(a, proc.ExitFailed, err)

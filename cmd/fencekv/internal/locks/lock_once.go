@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -25,16 +24,21 @@ import (
 const envRun = "FENCEKV_RUN"
 
 // onceFlags are the flags of lock that let a command succeed once for each period or number.
-type onceFlags struct{ client.RunOptions }
+type onceFlags struct {
+	client.RunOptions
+	at     string      // as it was typed
+	commit runs.Commit // set by complete
+}
 
 func (f *onceFlags) define(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.Func("once-per", "skip the command if it has succeeded in this `period` of the calendar in the time zone TZ, such as 5m, 1h, 1d, 7d or 1mo", f.setPeriod)
 	flags.Func("at", "with --once-per, the `time` when the run was due, such as 2026-07-01T22:00 or the ID of a run to repeat (default: now)", func(text string) (err error) {
-		f.At, err = jobs.ParseTime(text, localZone())
+		f.at = text
+		f.At, err = jobs.ParseTime(text, time.UTC) // complete reads it again in the job's zone
 		return err
 	})
-	flags.Func("run", "the `number` of the commit, such as git rev-list --count HEAD; skip the command if that run has succeeded, or a higher one has started", func(text string) (err error) {
+	flags.Func("run", "the `number` of the commit, such as its time from "+runs.AdvisedNumber+"; skip the command if that run has succeeded, or a higher one has started", func(text string) (err error) {
 		f.Number, err = runs.ParseNumber(text)
 		return err
 	})
@@ -77,26 +81,48 @@ func (f *onceFlags) validate() error {
 	return nil
 }
 
-// meansUTC matches the values of TZ for which Go is right to use UTC. It also does for those that it doesn't know.
-var meansUTC = regexp.MustCompile(`^:?((Etc/)?(UTC|GMT)[-+]?0?)?$`)
-
-// localZone returns the zone that TZ names. time.Local misses the zones that are built in if any package uses it
-// during its initialization.
-func localZone() *time.Location {
-	name := strings.TrimPrefix(os.Getenv("TZ"), ":")
-	if zone, err := time.LoadLocation(name); err == nil && time.Local.String() == "UTC" {
-		return zone
+// complete finds the commit of a number, or the time zone of a period. Call it before proc.ReapOrphans.
+func (f *onceFlags) complete(ctx context.Context, a *cli.App) (err error) {
+	if f.Number != 0 {
+		f.commit = runs.FindCommit(ctx, a, f.Number)
+		f.Commit = f.commit.ID
 	}
-	return time.Local
+	if !f.hasPeriod() {
+		return nil
+	}
+	if f.Zone, err = localZone(); err != nil {
+		problem := fmt.Sprintf("TZ=%s is no time zone", term.Printable(os.Getenv("TZ")))
+		if f.dependsOnZone() {
+			return fmt.Errorf("%s, so fencekv can't tell which run is due\nSet TZ to a name such as Europe/Berlin or UTC", problem)
+		}
+		cli.Notef(a, "fencekv: warning: %s, so periods follow UTC. Use a name such as Europe/Berlin\n", problem)
+		f.Zone = time.UTC
+	}
+	if f.at != "" {
+		f.At, err = jobs.ParseTime(f.at, f.Zone)
+	}
+	return err
+}
+
+// dependsOnZone reports whether a wrong zone could skip or repeat the run. Periods that divide an hour follow the
+// elapsed time, so each zone has as many of them.
+func (f *onceFlags) dependsOnZone() bool {
+	if f.Months != 0 || time.Hour%f.Period != 0 {
+		return true
+	}
+	elsewhere, _ := jobs.ParseTime(f.at, time.FixedZone("", 3600)) // zero without --at
+	return !elsewhere.Equal(f.At)
 }
 
 // startRun takes the lock for the run that --at names, or else for the one that is due at a time.
 func (h *hold) startRun(ctx context.Context, c *cli.Caller, due time.Time) (err error) {
 	defer c.ShowLockWait(ctx, h.cfg.name)()
 	o := h.cfg.once.RunOptions
-	o.Zone = localZone()
-	if zone := os.Getenv("TZ"); h.cfg.once.hasPeriod() && o.Zone.String() == "UTC" && !meansUTC.MatchString(zone) {
-		cli.Notef(h.app, "fencekv: warning: TZ=%s is no time zone of this machine, so periods follow UTC. Use a name such as Europe/Berlin\n", term.Printable(zone))
+	commit := h.cfg.once.commit
+	if !o.Force {
+		if err := commit.CheckShallow(ctx, c.Client, h.cfg.name); err != nil {
+			return err
+		}
 	}
 	if o.At.IsZero() {
 		o.At = due
@@ -108,7 +134,7 @@ func (h *hold) startRun(ctx context.Context, c *cli.Caller, due time.Time) (err 
 	if h.jobRun, err = c.StartRun(ctx, h.cfg.name, o); err == nil {
 		h.lease = h.jobRun.Lease
 	}
-	return err
+	return commit.Explain(err)
 }
 
 // skip returns the result of lock for a run that didn't start. Only an older number is a failure, because CI

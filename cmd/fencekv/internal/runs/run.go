@@ -26,6 +26,7 @@ import (
 type Run struct {
 	number uint64
 	force  bool
+	commit Commit // set by Check
 
 	record  *jobs.Record // as Start wrote it; nil before that, and after End
 	started time.Time    // by our clock, which only measures the length of the run
@@ -47,7 +48,7 @@ func ExitOlder(a *cli.App, problem string) error {
 
 // Define adds --run and --force-run to cmd.
 func (r *Run) Define(cmd *cobra.Command) {
-	cmd.Flags().Func("run", "the `number` of the commit, such as git rev-list --count HEAD; change nothing and exit with 121 if a higher one has started", func(text string) (err error) {
+	cmd.Flags().Func("run", "the `number` of the commit, such as its time from "+AdvisedNumber+"; change nothing and exit with 121 if a higher one has started", func(text string) (err error) {
 		r.number, err = ParseNumber(text)
 		return err
 	})
@@ -69,10 +70,17 @@ func (r *Run) Complete(a *cli.App) error {
 // IsGiven reports whether the command has --run.
 func (r *Run) IsGiven() bool { return r.number != 0 }
 
-// Check returns an error if the record already shows that Start would fail. It needs no lock, and writes nothing.
+// Check returns an error if the clone or the record already shows that the run must not start. Call it before Start.
+// It needs no lock, and writes nothing.
 func (r *Run) Check(ctx context.Context, a *cli.App, c *cli.Caller, prefix string) error {
 	if !r.IsGiven() {
 		return nil
+	}
+	r.commit = FindCommit(ctx, a, r.number)
+	if !r.force {
+		if err := r.commit.CheckShallow(ctx, c.Client, prefix); err != nil {
+			return explain(a, err)
+		}
 	}
 	value, _, err := jobs.Read(ctx, store{client: c.Client}, prefix)
 	if err == nil {
@@ -101,7 +109,7 @@ func (r *Run) Start(ctx context.Context, a *cli.App, c *cli.Caller, prefix strin
 		if err != nil {
 			return nil, err
 		}
-		next = jobs.Started(before, jobs.Run{Number: r.number, Holder: granted.Holder, Token: granted.Token, StartedAt: at}, 0)
+		next = jobs.Started(before, jobs.Run{Number: r.number, Commit: r.commit.ID, Holder: granted.Holder, Token: granted.Token, StartedAt: at}, 0)
 		return next, nil
 	})
 	if isExcused := lacksSpace(err) && freesSpace(); err != nil && !isExcused {
@@ -118,9 +126,12 @@ func lacksSpace(err error) bool {
 
 // compare returns the record, or the reason why the run can't start.
 func (r *Run) compare(value []byte, prefix string) (*jobs.Record, error) {
-	record, verdict, err := jobs.DecideOn(value, &jobs.Run{Number: r.number}, time.Now())
+	record, verdict, err := jobs.DecideOn(value, &jobs.Run{Number: r.number, Commit: r.commit.ID}, time.Now())
+	_, isOtherCommit := errors.AsType[*jobs.OtherCommitError](err)
 	switch {
 	case r.force:
+	case isOtherCommit:
+		return nil, fmt.Errorf("%s: nothing was applied, because %w", term.Printable(prefix), r.commit.Explain(err))
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w. Nothing was applied\nTo replace the record, add --force-run once", term.Printable(jobs.RecordKey(prefix)), err)
 	case verdict == jobs.Older:

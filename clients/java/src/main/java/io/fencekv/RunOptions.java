@@ -48,7 +48,7 @@ public final class RunOptions {
     return new RunOptions(period, 0, null, null, overdueAfter, false, false);
   }
 
-  /** Names a run by a number that rises, such as the count of commits. */
+  /** Names a run by a number that rises, such as the Unix time of a commit. */
   public static RunOptions number(long number) {
     if (number < 1 || number > MAX_NUMBER) {
       throw new IllegalArgumentException("a run number must be from 1, with up to 15 digits");
