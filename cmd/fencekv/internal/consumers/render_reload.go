@@ -125,7 +125,7 @@ func (r *renderer) check(ctx context.Context, out string, before, content []byte
 	mask := r.secrets.Mask(ctx)
 	mask.AddOldFile(before, content)
 	var stderr masking.Output
-	check := proc.Shell(script.Script(), file.Name())
+	check := script.Command(file.Name())
 	shown := mask
 	if r.reporter != nil {
 		check.Stderr, shown = &stderr, mask.ForLog()

@@ -39,7 +39,7 @@ func (c Check) Run(ctx context.Context, host proc.Host, env []string) (*masking.
 	if c.IsURL() {
 		return output, probeURL(ctx, c.url(env))
 	}
-	script := proc.Shell(c.Script())
+	script := c.Command()
 	script.Env, script.Stdout, script.Stderr, script.Background = env, output, output, true
 	return output, host.Run(ctx, script)
 }
@@ -69,7 +69,7 @@ func (c Check) FindFlaw(host proc.Host) error {
 	if c.IsURL() {
 		return c.findFlawOfURL()
 	}
-	return host.CheckScript(c.Script())
+	return host.CheckScript(c.script())
 }
 
 func (c Check) findFlawOfURL() error {

@@ -56,7 +56,7 @@ func (l *listing) check(ctx context.Context) error {
 		return err
 	}
 	var output proc.Tail
-	c := proc.Shell(check.Script())
+	c := check.Command()
 	c.Env, c.Stdout, c.Stderr, c.Background = l.app.Environ, &output, &output, true
 	err := proc.Run(ctx, c)
 	if said := strings.TrimSpace(string(output)); err != nil && said != "" {
