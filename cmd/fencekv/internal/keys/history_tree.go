@@ -28,7 +28,7 @@ func showTreeHistory(ctx context.Context, a *cli.App, prefix string, f *historyF
 	if !f.since.IsZero() {
 		options = append(options, client.Since(f.since.Time))
 	}
-	found, err := trees.ReadHistory(ctx, c.Client, prefix, f.limit, options...)
+	found, err := trees.ReadChanges(ctx, c.Client, prefix, f.limit, options...)
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func showTreeHistory(ctx context.Context, a *cli.App, prefix string, f *historyF
 		cli.Notef(a, "A backup was restored at revision %d%s.\nThat may have changed any key, and the changes that it discarded are not listed.\n", found.Restored, term.Mark(found.RestoredAt != "", " ("+found.RestoredAt+")"))
 	}
 	if len(found.Changes) == 0 { // a misspelled prefix must not look like a quiet day
-		ever, err := trees.ReadHistory(ctx, c.Client, prefix, 1, anyTime...)
+		ever, err := trees.ReadChanges(ctx, c.Client, prefix, 1, anyTime...)
 		if err != nil {
 			return err
 		}

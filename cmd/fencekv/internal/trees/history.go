@@ -14,14 +14,8 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// ReadChanges is ReadHistory for commands that act on the result. It leaves out the keys that expire, as plans
-// and rollbacks do, even if a node of 0.11.0 has another default.
+// ReadChanges returns the newest changes of a tree, at most limit of them. A limit of 0 means all.
 func ReadChanges(ctx context.Context, c *client.Client, prefix string, limit int, options ...client.ReadOption) (*client.Changes, error) {
-	return ReadHistory(ctx, c, prefix, limit, append(slices.Clip(options), client.IncludeLeased(false))...)
-}
-
-// ReadHistory returns the newest changes of a tree, at most limit of them. A limit of 0 means all.
-func ReadHistory(ctx context.Context, c *client.Client, prefix string, limit int, options ...client.ReadOption) (*client.Changes, error) {
 	all := &client.Changes{Changes: []wire.TreeChange{}}
 	err := cli.Pages(limit, func(size int) (string, int, error) {
 		options := append(slices.Clip(options), client.Limit(size))

@@ -9,7 +9,7 @@ import { count } from "../../lib/format.js";
 import { badge, errorNotice } from "../../lib/ui.js";
 import { Pages, byline, keyLink, reasonOf } from "./parts.js";
 import { offerTreeRollback } from "./rollback.js";
-import { goneNotice, readPast, treeDiff } from "./treediff.js";
+import { goneNotice, treeDiff } from "./treediff.js";
 import { note } from "./value.js";
 
 const PAGE = 10;
@@ -35,7 +35,7 @@ export class FolderChanges {
 
   async read() {
     const history = (query) =>
-      readPast(this.#context.client, "/v1/history", { prefix: this.#prefix, ...query });
+      this.#context.client.read("/v1/history", { prefix: this.#prefix, ...query });
     const before = this.#pages.cursor;
     // A page names every key of its changes, so it is too large to read again for nothing.
     if (this.#drawn && this.#drawn.before === before) {

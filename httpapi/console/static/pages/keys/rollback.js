@@ -7,7 +7,7 @@ import { covers } from "../../lib/rights.js";
 import { failedValuesNotice } from "./failedvalues.js";
 import { authorOf, reasonOf, verdict } from "./parts.js";
 import { showResult } from "./result.js";
-import { goneNotice, planDiff, readPast, treeDiff } from "./treediff.js";
+import { goneNotice, planDiff, treeDiff } from "./treediff.js";
 import { diffView, maskedKeys, readVersion } from "./value.js";
 import { applyChange, checkReason, keyChange } from "./write.js";
 
@@ -76,7 +76,7 @@ export function offerTreeRollback(context, prefix, to, wholeLast = false) {
     async explain({ storeRevision: seen }) {
       const range = { prefix, after: to, before: seen + 1, limit: MAX_UNDONE };
       return Promise.all([
-        readPast(client, "/v1/history", range).then(undoneList),
+        client.read("/v1/history", range).then(undoneList),
         treeDiff(client, prefix, seen, to),
       ]);
     },
@@ -169,7 +169,7 @@ function undoneList({ changes, next }) {
 function treeChange(client, prefix, target, { keys, parts, storeRevision: seen }, reason) {
   checkReason(reason);
   const changesSince = async (limit) =>
-    (await readPast(client, "/v1/history", { prefix, after: seen, limit })).changes;
+    (await client.read("/v1/history", { prefix, after: seen, limit })).changes;
   return {
     resource: prefix,
     unfinished: parts > 1 && UNFINISHED,

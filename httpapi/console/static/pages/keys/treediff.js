@@ -7,16 +7,11 @@ import { ABSENT, decodeVersion, diffView, maskedKeys, note, readVersion } from "
 
 const PAGE = 10;
 
-/** Reads a history or diff as a rollback sees it, even if a node of 0.11.0 has another default. */
-export function readPast(client, path, query) {
-  return client.read(path, { ...query, leased: "false" }); // a boolean false is not sent
-}
-
 /** Resolves to an element with the first keys, which reads the others when the user asks. */
 export function treeDiff(client, prefix, from, to) {
   return pagedDiff(client, prefix, async (after) => {
     const query = { prefix, from, to, after, values: true, limit: PAGE };
-    const { keys, next } = await readPast(client, "/v1/diff", query);
+    const { keys, next } = await client.read("/v1/diff", query);
     return { keys: await withValues(keys, (key, side) => decodeVersion(side)), next };
   });
 }
@@ -48,7 +43,7 @@ async function keysLastWrittenAt(client, prefix, revision) {
   let before;
   do {
     const query = { prefix, after: revision - 1, before, limit: 1000 };
-    const { changes, next } = await readPast(client, "/v1/history", query);
+    const { changes, next } = await client.read("/v1/history", query);
     for (const change of changes) {
       for (const { key } of change.keys) last.set(key, last.get(key) ?? change.revision);
     }
