@@ -166,8 +166,8 @@ func showValue(a *cli.App, e *client.Entry) error {
 // characters, which could send commands to the terminal.
 func plainText(data []byte) string {
 	s := string(data)
-	steers := func(r rune) bool { return r != '\n' && r != '\t' && !unicode.IsGraphic(r) }
-	if !utf8.ValidString(s) || strings.ContainsFunc(s, steers) {
+	isSeen := func(r rune) bool { return r == '\n' || r == '\t' || unicode.IsGraphic(r) }
+	if !utf8.ValidString(s) || term.HasUnseen(s, isSeen) {
 		return strconv.Quote(s)
 	}
 	return strings.TrimSuffix(s, "\n")

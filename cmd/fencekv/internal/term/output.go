@@ -236,7 +236,7 @@ func Printable(s string) string {
 	if isPlainASCII(strings.TrimSuffix(s, ellipsis)) {
 		return s
 	}
-	if utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
+	if utf8.ValidString(s) && !HasUnseen(s, unicode.IsPrint) {
 		return s
 	}
 	return strconv.Quote(s)
@@ -293,9 +293,18 @@ const ellipsis = "…"
 func ShortValue(data []byte) string {
 	const most = 60
 	quoted := make([]byte, 0, 5*most) // stays on the stack
-	quoted = strconv.AppendQuote(quoted, string(data[:min(len(data), most)]))
+	quoted = appendQuote(quoted, string(data[:min(len(data), most)]))
 	if len(data) > most {
 		quoted = append(quoted, ellipsis...)
 	}
 	return string(quoted)
+}
+
+// appendQuote is strconv.AppendQuote, but keeps the joiners of a text that needs no other escape.
+func appendQuote(to []byte, s string) []byte {
+	needsNoEscape := func(r rune) bool { return unicode.IsPrint(r) && r != '"' && r != '\\' && r != utf8.RuneError }
+	if HasUnseen(s, needsNoEscape) {
+		return strconv.AppendQuote(to, s)
+	}
+	return append(append(append(to, '"'), s...), '"')
 }
