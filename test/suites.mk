@@ -62,7 +62,7 @@ sql: $(BUILT) ## the guards on SQLite, and where they are installed on MariaDB a
 UI_DETAILS := ClusterPageInLongOutage|CompareTypes|CrashLoop|DroppedConsumer|EditKeepsAString|EditTypes|ExpiriesAndReplicas
 UI_DETAILS := $(UI_DETAILS)|FailedStageWithPasswords|InternalNames|NodeDies|OneCauseIsOneCard|Quota|ReplacedCluster
 UI_DETAILS := $(UI_DETAILS)|RollBackToTheLastHealthyKeys|RollbackRestoresTheType|SlotsAndKeysOfLeases|TimelineIncident
-UI_DETAILS := $(UI_DETAILS)|AllAgreeOnLateWrites|BadChangePage|CrashIsNoRefusal|ChangeOfTypeIsShown
+UI_DETAILS := $(UI_DETAILS)|AllAgreeOnLateWrites|BadChangePage|CrashIsNoRefusal|ChangeOfTypeIsShown|HiddenKeyDetails|BackKeepsThePage
 
 ui: $(BUILT) ## the console in Chromium, with SHORT=1 without special cases; SCREENSHOTS=dir saves pictures in three sizes and both themes
 	cd test/ui && $(PLAIN_TEST) -count=1 . $(if $(SHORT),-skip '^Test($(UI_DETAILS))$$') $(if $(SCREENSHOTS),-screenshots '$(abspath $(SCREENSHOTS))')

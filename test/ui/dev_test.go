@@ -20,6 +20,8 @@ func TestFirstMinute(t *testing.T) {
 	p.press("See fencing at work")
 	p.press("Run the late-worker story")
 	p.see("A late write of worker A with token 1 was refused, because worker B had taken over with token 2")
+	p.visit("#/overview")
+	p.see("Nothing needs attention")
 }
 
 // startDev runs fencekv dev, and returns the link to the console that it prints.

@@ -1,4 +1,4 @@
-import { h, render } from "./dom.js";
+import { h, regionOf, render } from "./dom.js";
 import { errorNotice, field } from "./ui.js";
 
 /** Reports whether a dialog that took time to prepare is still wanted. `signal` is the page's. */
@@ -8,6 +8,8 @@ export function mayOpenDialog(signal) {
 
 /** Shows a dialog. Once that is closed, it removes it and resolves. */
 export async function showDialog(dialog) {
+  const opener = document.activeElement;
+  const region = regionOf(opener);
   document.body.append(dialog);
   dialog.showModal();
   // The event "close" can come after the next click, which would then find a discarded draft.
@@ -15,6 +17,8 @@ export async function showDialog(dialog) {
     new MutationObserver(resolve).observe(dialog, { attributeFilter: ["open"] });
   });
   dialog.remove();
+  // The browser returns the focus to the opener, but a change such as a delete removes that.
+  if (document.activeElement === document.body) region?.focus({ preventScroll: true });
 }
 
 /**

@@ -1,5 +1,7 @@
 // Builds and updates elements. Strings always become text, so stored data can't become markup.
 
+import { reveal } from "./reveal.js";
+
 const LEFT_OUT = [undefined, null, false, ""];
 
 const handlers = new WeakMap(); // element -> names of its on… properties
@@ -27,7 +29,11 @@ export function svg(tag, ...content) {
 export function render(parent, ...children) {
   const unused = Map.groupBy(parent.childNodes, identity);
   const pairs = nodesOf(children).map((next) => [unused.get(identity(next))?.shift(), next]);
-  for (const node of [...unused.values()].flat()) node.remove();
+  for (const node of [...unused.values()].flat()) {
+    // Otherwise a user of the keyboard would have to begin at the top again.
+    if (node.contains(document.activeElement)) regionOf(parent)?.focus({ preventScroll: true });
+    node.remove();
+  }
   let position = parent.firstChild;
   for (const [old, next] of pairs) {
     if (old && old !== next) update(old, next);
@@ -35,6 +41,11 @@ export function render(parent, ...children) {
     if (old === position || old?.contains(document.activeElement)) position = old.nextSibling;
     else parent.insertBefore(old ?? next, position);
   }
+}
+
+/** Returns the part of the page that takes the focus if an element in it disappears. */
+export function regionOf(element) {
+  return element?.closest("[tabindex='-1']");
 }
 
 function identity(node) {
@@ -107,14 +118,4 @@ function partsOf(children, parts = []) {
     else if (!LEFT_OUT.includes(child)) parts.push(reveal(String(child)));
   }
   return parts;
-}
-
-/**
- * Spells out the characters that are invisible or that reorder their neighbours. With them,
- * a name or value could look like another one.
- */
-function reveal(text) {
-  return text.replace(/(?![\n\t])[\p{Cc}\p{Cf}]/gu, (c) =>
-    c === "\r" ? "␍" : `‹U+${c.codePointAt(0).toString(16).toUpperCase().padStart(4, "0")}›`,
-  );
 }

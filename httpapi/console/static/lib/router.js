@@ -16,7 +16,16 @@ export function navigate(page, params) {
 
 /** Records a page's state in the address, without mounting the page again. */
 export function replaceParams(params) {
-  history.replaceState(null, "", href(currentRoute().name, params));
+  history.replaceState(history.state, "", href(currentRoute().name, params));
+}
+
+/** Records a place in a list with the entry of the browser's history, so that Back finds it. */
+export function remember(name, value) {
+  history.replaceState({ ...history.state, [name]: value }, "");
+}
+
+export function remembered(name) {
+  return history.state?.[name];
 }
 
 export function currentRoute() {

@@ -24,8 +24,8 @@ export function mount(root, { client, rights, params, signal, poll }) {
   }
   let access;
   const view = h("div", { class: "stack" }, h("p", { class: "muted loading" }, "Loading…"));
-  const pages = new Pages(draw);
-  const peoplePages = new Pages(draw);
+  const pages = new Pages(draw, "principals");
+  const peoplePages = new Pages(draw, "people");
   const filter = filterInput("Filter by name or prefix", params.get("filter"), (text) => {
     replaceParams({ filter: text });
     pages.reset();

@@ -38,19 +38,22 @@ function viewOf(split) {
         : h("span", { class: "muted" }, "No such key"));
       if (!a || !b) return [side(a), side(b), badge(a ? "Only left" : "Only right", "warn")];
       const difference = differenceOf(a, b);
-      const onclick = () => showLines(name, a, b);
+      const onclick = () => showLines(name, a, b, masked);
+      const hasDetails = masked
+        ? a.contentType !== b.contentType
+        : /^(Value|Content)/.test(difference);
       return [side(a), side(b), h("div", { class: "row spread" },
         badge(difference, difference === "Value" ? "accent" : "danger"),
-        !masked && /^(Value|Content)/.test(difference) &&
+        hasDetails &&
           h("button", { class: "quiet", "aria-label": `Lines of ${name}`, onclick }, "Lines"))];
     },
   };
 }
 
-function showLines(name, a, b) {
+function showLines(name, a, b, masked) {
   const body = [
     h("p", { class: "muted" }, "From ", h("code", a.key), " to ", h("code", b.key)),
-    h("div", { class: "card key-value" }, diffView(decodeVersion(a), decodeVersion(b), false)),
+    h("div", { class: "card key-value" }, diffView(decodeVersion(a), decodeVersion(b), masked)),
   ];
   confirmDialog({ title: `Differences in ${name}`, wide: true, body });
 }

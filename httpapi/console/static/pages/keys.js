@@ -25,9 +25,9 @@ export function mount(root, context) {
     return;
   }
   const tree = new KeyTree(context);
-  const detail = new KeyDetail(context);
-  const folder = new FolderDetail(context);
   const search = keySearch(context, (active) => (tree.element.hidden = active));
+  const detail = new KeyDetail(context, search.refresh);
+  const folder = new FolderDetail(context);
   const layout = h("div", { class: "keys-layout" },
     h("nav", { class: "card keys-browser", "aria-label": "Keys" },
       h("div", { class: "keys-search", role: "search" }, search.input),

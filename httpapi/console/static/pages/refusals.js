@@ -3,7 +3,7 @@
 import { h, render } from "../lib/dom.js";
 import { day } from "../lib/format.js";
 import { isHidden } from "../lib/internal.js";
-import { replaceParams } from "../lib/router.js";
+import { remember, remembered, replaceParams } from "../lib/router.js";
 import { badge, emptyState, pageHeader } from "../lib/ui.js";
 import { filterForm, queryOf } from "./refusals/filters.js";
 import { requestLookup } from "./refusals/lookup.js";
@@ -30,7 +30,8 @@ export function mount(root, context) {
   const state = h("span", { class: "refusals-state" });
   const list = h("div", { class: "refusals-list" },
     h("p", { class: "padded muted loading" }, "Loading…"));
-  let wanted = { filter: filters.values(), cursors: [] }; // the last cursor begins the page
+  // The last cursor begins the page.
+  let wanted = { filter: filters.values(), cursors: remembered("refusals") ?? [] };
   let drawn;
   let drawnRows; // all that the rows on screen depend on
 
@@ -48,6 +49,7 @@ export function mount(root, context) {
 
   function show(cursors) {
     wanted = { filter: filters.values(), cursors };
+    remember("refusals", cursors);
     refresh();
   }
 

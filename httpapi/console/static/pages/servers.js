@@ -22,7 +22,7 @@ export function mount(root, { client, rights, params, signal, poll }) {
   }
   const view = h("div", { class: "stack" }, h("p", { class: "muted loading" }, "Loading…"));
   const refresh = poll(read, pacedBy(2000, 10));
-  const pages = new Pages(refresh);
+  const pages = new Pages(refresh, "servers");
   const filter = filterInput("Filter by prefix", params.get("prefix"), (prefix) => {
     replaceParams({ prefix });
     pages.reset();

@@ -30,7 +30,7 @@ export class FolderChanges {
     this.#context = context;
     this.#prefix = prefix;
     this.#refresh = refresh;
-    this.#pages = new Pages(refresh);
+    this.#pages = new Pages(refresh, "changes");
   }
 
   async read() {

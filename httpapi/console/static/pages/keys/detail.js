@@ -13,15 +13,21 @@ export class KeyDetail {
   element = h("section", { class: "stack key-detail", tabindex: -1, "aria-label": "Selected key" });
   #context;
   #refresh;
+  #afterEdit;
   // What the user asked for: {key, shown, base}. Without `shown`, the page follows the newest
   // version. With `base`, it compares the two.
   #choice = {};
   #drawn = {}; // {choice, revision, kept, masked}
   #values = []; // the versions on screen, which stay even if the store forgets them
 
-  constructor(context) {
+  /** `onEdit` is called when the editor has closed, because the key may be gone or back. */
+  constructor(context, onEdit) {
     this.#context = context;
     this.#refresh = context.poll(() => this.#read(), 1500);
+    this.#afterEdit = () => {
+      this.#refresh();
+      onEdit();
+    };
   }
 
   select(key) {
@@ -47,7 +53,11 @@ export class KeyDetail {
       readVersion(client, choice.key, version);
     try {
       const entry = await client.meta(choice.key);
-      const masked = (await maskedKeys(client, [choice.key])).has(choice.key);
+      // The node judges the versions that it has. One on screen may have been erased since.
+      const isGone = (version) =>
+        version && ![entry, ...entry.history].some((v) => v.revision === version.revision);
+      const staysMasked = this.#drawn.masked && [choice.shown, choice.base].some(isGone);
+      const masked = staysMasked || (await maskedKeys(client, [choice.key])).has(choice.key);
       const state = { choice, revision: entry.revision, kept: entry.history.length, masked };
       const drawn = Object.keys(state).every((name) => this.#drawn[name] === state[name]);
       if (drawn && !entry.lock) return; // the time of a lease changes by itself
@@ -78,7 +88,7 @@ export class KeyDetail {
     const { rights } = this.#context;
     const link = (page, text, resource = key) => h("a", { href: href(page, { resource }) }, text);
     const button = (text, open) =>
-      h("button", { onclick: () => open(this.#context, key).finally(this.#refresh) }, text);
+      h("button", { onclick: () => open(this.#context, key).finally(this.#afterEdit) }, text);
     return h("header", { class: "row spread" },
       h("div", { class: "row" }, h("h2", breadcrumbs(key, rights)),
         deleted && badge("Deleted", "danger"),

@@ -8,10 +8,9 @@ import { h, render } from "../../lib/dom.js";
 import { navigate } from "../../lib/router.js";
 import { errorNotice, field } from "../../lib/ui.js";
 import { Draft } from "./draft.js";
-import { authorOf, reasonOf, verdict } from "./parts.js";
 import { showResult } from "./result.js";
-import { ABSENT, diffView, maskedKeys, readVersion } from "./value.js";
-import { afterWrite, kindFor, typeWarning } from "./valuetype.js";
+import { conflictView, effectView, maySave, reviewOf } from "./review.js";
+import { ABSENT, maskedKeys, readVersion } from "./value.js";
 import { applyChange, entryOf, keyChange } from "./write.js";
 
 // Unsaved drafts, by user and key. They are only in memory, because they may have secrets.
@@ -64,7 +63,11 @@ async function open(context, mode, key) {
 async function newDraft(client, mode, key) {
   if (mode === "create") return new Draft(key, ABSENT, { naming: true });
   const seen = await currentVersion(client, key);
-  return new Draft(key, seen, { masked: (await maskedKeys(client, [key])).has(key) });
+  return new Draft(key, seen, { masked: await isMasked(client, key) });
+}
+
+async function isMasked(client, key) {
+  return (await maskedKeys(client, [key])).has(key);
 }
 
 async function currentVersion(client, key) {
@@ -76,7 +79,7 @@ class Editor {
   #context;
   #mode;
   #draft;
-  #review; // {target, masked, fenced, refusals}, or undefined while the user writes
+  #review; // see reviewOf, or undefined while the user writes
   #conflict; // what somebody else has done meanwhile
   #saving; // a promise of the result, because the dialog can be closed before it is there
   #busy = false;
@@ -99,11 +102,13 @@ class Editor {
       event.preventDefault();
       this.#step(() => (this.#review ? this.#save() : this.#check()));
     };
+    const onchange = ({ target }) => target.name === "key" && this.#askIfMasked();
     const oncancel = (event) => this.#busy && event.preventDefault();
     this.#dialog = h("dialog", { class: "wide", "aria-labelledby": "dialog-title" },
-      h("form", { class: "stack", autocomplete: "off", onsubmit },
+      h("form", { class: "stack", autocomplete: "off", onsubmit, onchange },
         h("h2", { id: "dialog-title" }, title[mode]),
-        this.#notices, draft.element, this.#effect, this.#reasonField,
+        // Even a hidden field would stop the form if it is invalid.
+        this.#notices, mode !== "delete" && draft.element, this.#effect, this.#reasonField,
         this.#failure, this.#buttons));
     this.#dialog.addEventListener("cancel", oncancel);
   }
@@ -116,8 +121,19 @@ class Editor {
     const closed = showDialog(this.#dialog);
     if (this.#mode === "delete") this.#step(() => this.#check());
     else this.#draft.focus();
+    if (this.#mode === "create" && this.#draft.key) this.#askIfMasked();
     await closed;
     return { result: await this.#saving, discarded: this.#discarded };
+  }
+
+  // The name of a new key can announce a password.
+  async #askIfMasked() {
+    const draft = this.#draft;
+    const { key } = draft;
+    draft.awaitMasked();
+    // The review asks again, and reports a failure.
+    const masked = await isMasked(this.#context.client, key).catch(() => undefined);
+    if (key === draft.key) draft.setMasked(masked);
   }
 
   async #step(task) {
@@ -133,7 +149,7 @@ class Editor {
     this.#busy = false;
     this.#draw();
     if (!this.#dialog.open) return;
-    if (this.#review && this.#maySave() && !this.#conflict) this.#draft.reason.focus();
+    if (this.#review && maySave(this.#review) && !this.#conflict) this.#draft.reason.focus();
     else if (this.#review) this.#effect.focus({ preventScroll: true });
     else if (this.#mode !== "delete") this.#draft.focus();
     this.#failure.firstChild?.scrollIntoView({ block: "nearest" });
@@ -141,38 +157,29 @@ class Editor {
 
   // Compares the draft with what the key is now, and asks the store for its verdict.
   async #check() {
-    const { client, rights } = this.#context;
+    const { client } = this.#context;
     const draft = this.#draft;
     const { key } = draft;
     this.#review = undefined;
     if (key.endsWith("/")) throw new Error("Add the name of the key after the last slash.");
-    const target = this.#mode === "delete" ? ABSENT : draft.target;
-    const op = target.deleted
-      ? { op: "delete", key }
-      : { op: "put", key, value: target.bytes, contentType: target.contentType || undefined };
-    const current = await currentVersion(client, key);
-    const kind = kindFor(current, target);
-    const [refusals, fenced, maskedOnes] = await Promise.all([
-      client.checkTxn({ resource: key, ops: [{ ...op, kind }] }),
-      client.fenced(key),
-      maskedKeys(client, [key]),
-    ]);
-    const masked = maskedOnes.has(key);
-    if (fenced && !rights.can("lock", key)) {
-      refusals.push({ detail: "The key is fenced, and you lack the right “lock” on it." });
-    }
+    const [current, masked] =
+      await Promise.all([currentVersion(client, key), isMasked(client, key)]);
+    draft.setMasked(masked);
+    draft.offerPermanence(current);
+    const target = this.#mode === "delete" ? ABSENT : draft.targetOver(current);
+    const review = await reviewOf(this.#context, draft, current, target);
     // A draft of a new key must never replace a value without saying so.
     if (this.#mode === "create") {
       this.#conflict = !current.deleted && { current };
     } else if (current.revision !== draft.seen.revision) {
       this.#conflict = { before: draft.seen, current };
     }
-    if (this.#conflict) this.#conflict.masked = masked;
-    this.#review = { seen: current, target, kind, masked, fenced, refusals };
+    if (this.#conflict) this.#conflict.masked = draft.isHidden;
+    this.#review = review;
   }
 
   async #save() {
-    if (!this.#maySave()) return;
+    if (!maySave(this.#review)) return;
     const { client } = this.#context;
     const { key, reason } = this.#draft;
     const change = keyChange(client, key, { ...this.#review, reason: reason.value.trim() });
@@ -188,19 +195,12 @@ class Editor {
     if (code === "revision_mismatch") await this.#check();
   }
 
-  #maySave() {
-    const { refusals, seen, target, kind, masked } = this.#review;
-    const changesKind = kind !== undefined && kind !== seen.kind;
-    // For a masked key, that would tell whether a guess is right.
-    return refusals.length === 0 && (masked || changesKind || !isSame(seen, target));
-  }
-
   #draw() {
     const review = this.#review;
     const writing = !review && this.#mode !== "delete";
     this.#draft.element.hidden = !writing;
     this.#draft.element.inert = this.#busy;
-    this.#reasonField.hidden = this.#draft.reason.disabled = !review || !this.#maySave();
+    this.#reasonField.hidden = this.#draft.reason.disabled = !review || !maySave(review);
     render(this.#notices, this.#conflict && conflictView(this.#conflict));
     render(this.#effect, review && effectView(review, this.#conflict));
 
@@ -220,45 +220,11 @@ class Editor {
     const submit = {
       type: "submit",
       class: review && verb !== "Save" ? "danger" : "primary",
-      disabled: this.#busy || (review !== undefined && !this.#maySave()),
+      disabled: this.#busy || (review !== undefined && !maySave(review)),
     };
     render(this.#buttons,
       button(this.#mode === "delete" ? "Cancel" : "Discard", discard),
       review && this.#mode !== "delete" && button("Back", back),
       h("button", submit, review ? verb : "Review"));
   }
-}
-
-function isSame(a, b) {
-  if (a.deleted || b.deleted) return a.deleted === b.deleted;
-  return (a.contentType ?? "") === b.contentType && a.bytes.length === b.bytes.length &&
-    a.bytes.every((byte, i) => byte === b.bytes[i]);
-}
-
-function conflictView({ before, current, masked }) {
-  const verb = current.deleted ? "deleted" : "changed";
-  const who = current.revision ? authorOf(current) : "Somebody";
-  return [
-    h("div", { class: "notice warn", role: "alert" },
-      h("strong", before ? `${who} has ${verb} this key meanwhile` : "This key exists already"),
-      h("p", reasonOf(current))),
-    before && diffCard("Their change", diffView(before, current, masked)),
-  ];
-}
-
-function effectView({ seen, target, kind, masked, fenced, refusals }, conflict) {
-  const title = conflict ? "Your change, which replaces theirs" : "Your change";
-  const warning = !masked && typeWarning(target, kind);
-  return [
-    diffCard(title, diffView(seen, afterWrite(seen, target, kind), masked)),
-    warning ? h("p", { class: "notice warn", role: "alert" }, warning) : undefined,
-    verdict(refusals),
-    fenced && refusals.length === 0 &&
-      h("p", { class: "muted" }, "The key is fenced, so the console takes its lock for the write."),
-  ];
-}
-
-function diffCard(title, diff) {
-  return h("div", { class: "card key-value" },
-    h("div", { class: "card-header" }, h("h3", title)), diff);
 }

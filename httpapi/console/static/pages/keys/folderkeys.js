@@ -5,6 +5,7 @@
 
 import { h, render } from "../../lib/dom.js";
 import { bytes } from "../../lib/format.js";
+import { remember, remembered } from "../../lib/router.js";
 import { badge } from "../../lib/ui.js";
 import { editKey } from "./editor.js";
 import { Pages, keyLink } from "./parts.js";
@@ -28,8 +29,10 @@ export class FolderKeys {
     this.#context = context;
     this.#prefix = prefix;
     this.#refresh = refresh;
-    this.#pages = new Pages(refresh);
+    this.#pages = new Pages(refresh, "keys");
+    this.#filter.value = remembered("filter") ?? "";
     this.#filter.oninput = () => {
+      remember("filter", this.#filter.value);
       this.#pages.reset();
       refresh();
     };

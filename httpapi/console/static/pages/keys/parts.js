@@ -4,7 +4,7 @@ import { numbered } from "../../lib/copy.js";
 import { h } from "../../lib/dom.js";
 import { count, time } from "../../lib/format.js";
 import { actorOf } from "../../lib/people.js";
-import { href } from "../../lib/router.js";
+import { href, remember, remembered } from "../../lib/router.js";
 import { badge } from "../../lib/ui.js";
 
 const ACTIONS = { add: ["Add", "ok"], update: ["Update", "accent"], delete: ["Delete", "danger"] };
@@ -68,11 +68,15 @@ export function verdict(refusals) {
 
 /** Keeps the place in a list that is read page by page. */
 export class Pages {
-  #cursors = []; // the last is where the page begins, and the others lead back
+  #cursors; // the last is where the page begins, and the others lead back
   #onTurn;
+  #name;
 
-  constructor(onTurn) {
+  /** With a `name`, the browser's Back returns to the same page. A list in a dialog has none. */
+  constructor(onTurn, name = "") {
     this.#onTurn = onTurn;
+    this.#name = name;
+    this.#cursors = remembered(name) ?? [];
   }
 
   get cursor() {
@@ -80,7 +84,12 @@ export class Pages {
   }
 
   reset() {
-    this.#cursors = [];
+    this.#turnTo([]);
+  }
+
+  #turnTo(cursors) {
+    this.#cursors = cursors;
+    if (this.#name) remember(this.#name, cursors);
   }
 
   /** The buttons are never really disabled, because they would lose the focus. */
@@ -89,7 +98,7 @@ export class Pages {
     const button = (label, to) => {
       const onclick = () => {
         if (!to) return;
-        this.#cursors = to;
+        this.#turnTo(to);
         this.#onTurn();
       };
       return h("button", { type: "button", "aria-disabled": !to, onclick }, label);

@@ -2,6 +2,7 @@
 
 import { h, render } from "../../lib/dom.js";
 import { isHidden, skipHidden } from "../../lib/internal.js";
+import { pacedBy } from "../../lib/poll.js";
 import { href } from "../../lib/router.js";
 import { errorNotice } from "../../lib/ui.js";
 import { isFolder, keyItem } from "./tree.js";
@@ -14,8 +15,11 @@ export function keySearch(context, onActive) {
   const label = "Search keys";
   const input = h("input", { type: "search", placeholder: label, "aria-label": label, oninput });
   const results = h("div", { class: "keys-results", hidden: true });
-  let running, timer, selected, note;
+  let running, timer, selected;
+  let note = () => ""; // builds its elements again for each draw
   let matches = [];
+  // A search can walk over the whole store.
+  const refresh = context.poll(search, pacedBy(3000, 20));
 
   function oninput() {
     const text = input.value.trim();
@@ -24,28 +28,30 @@ export function keySearch(context, onActive) {
     results.hidden = text === "";
     onActive(text !== "");
     matches = [];
-    note = "Searching…";
+    note = () => "Searching…";
     draw();
-    if (text) timer = setTimeout(search, TYPING_PAUSE_MS, text);
+    if (text) timer = setTimeout(refresh, TYPING_PAUSE_MS);
   }
 
-  async function search(text) {
+  async function search() {
+    const text = input.value.trim();
+    if (!text) return;
     running = new AbortController();
     const signal = AbortSignal.any([running.signal, context.signal]);
     try {
       const found = await findKeys(context, text, signal);
       matches = found.slice(0, MAX_MATCHES);
-      note = summary(found.length, text);
+      note = () => summary(found.length, text);
     } catch (error) {
       if (signal.aborted) return;
-      note = errorNotice(error);
+      note = () => errorNotice(error);
     }
     draw();
   }
 
   function draw() {
     render(results,
-      h("div", { class: "keys-note", role: "status" }, note),
+      h("div", { class: "keys-note", role: "status" }, note()),
       h("ul", matches.map((key) => keyItem(key, key, selected))));
   }
 
@@ -54,7 +60,7 @@ export function keySearch(context, onActive) {
     draw();
   }
 
-  return { input, results, select };
+  return { input, results, select, refresh };
 }
 
 async function findKeys({ client, rights }, contains, signal) {

@@ -45,22 +45,29 @@ export function valueView({ deleted, bytes, text }, masked) {
   ];
 }
 
+/** A `masked` one says everything except the lines. */
 export function diffView(from, to, masked) {
-  if (masked) return note(MASKED);
   const binary = from.text === null || to.text === null;
   const [before, after] = [from, to].map(({ bytes, text }) => (binary ? hexOf(bytes) : text));
-  const rows = foldUnchanged(diffLines(before, after));
   const deletes = [from, to].filter((version) => version.deleted);
   const retyped = deletes.length === 0 ? typeChanges(from, to) : [];
   const same = retyped.length === 0 ? "The values are the same." : "The text stays as it is.";
-  const marksEnd = before !== "" && after !== "" && before.endsWith("\n") !== after.endsWith("\n");
-  const lines = rows.slice(0, MAX_ROWS).map((row, i) => diffRow(row, partnerOf(rows, i), marksEnd));
+  const isGuess = masked && to.typed; // nobody learns here that a guess is right
   return [
     deletes.map(({ version }) =>
       version > 0 && note(`v${version} is a delete, so it has no value.`)),
     retyped.map((sentence) => note(h("strong", sentence))),
-    deletes.length < 2 && before === after &&
+    deletes.length < 2 && before === after && !isGuess &&
       note(deletes.length === 0 ? same : "The value is empty."),
+    masked ? note(MASKED) : changedLines(before, after, binary),
+  ];
+}
+
+function changedLines(before, after, binary) {
+  const rows = foldUnchanged(diffLines(before, after));
+  const marksEnd = before !== "" && after !== "" && before.endsWith("\n") !== after.endsWith("\n");
+  const lines = rows.slice(0, MAX_ROWS).map((row, i) => diffRow(row, partnerOf(rows, i), marksEnd));
+  return [
     binary && note("A value is binary, so this compares bytes in hexadecimal."),
     before !== after && scroller("Changed lines", lines),
     rows.length > MAX_ROWS && note("These are only the first changes. Use fencekv diff for all."),

@@ -2,12 +2,13 @@
 
 import { differsInStructure, typeOf } from "../layers/types.js";
 
-const CLOCK = String.raw`\d\d:\d\d:\d\d(\.\d+)?`;
+const MINUTE = String.raw`([01]\d|2[0-3]):[0-5]\d`;
+const CLOCK = String.raw`${MINUTE}:[0-5]\d(\.\d+)?`;
 const DECIMAL = String.raw`[-+]?(0|[1-9](_?\d)*)(\.\d+)?([eE][-+]?\d+)?`;
 const FITTING = {
   boolean: /^(true|True|TRUE|false|False|FALSE)$/,
   number: RegExp(`^(${DECIMAL}|0x[0-9a-fA-F]{1,16}|0o[0-7]{1,22}|0b[01]{1,64})$`),
-  date: RegExp(String.raw`^(\d{4}-\d\d-\d\d([Tt ]${CLOCK}([Zz]|[-+]\d\d:\d\d)?)?|${CLOCK})$`),
+  date: RegExp(String.raw`^(\d{4}-\d\d-\d\d([Tt ]${CLOCK}([Zz]|[-+]${MINUTE})?)?|${CLOCK})$`),
 };
 
 /** Reports whether the values of a type have a fixed form. */
@@ -15,8 +16,18 @@ export function hasForm(type) {
   return type in FITTING;
 }
 
+/** Is stricter than the store, which checks only the form: programs must be able to read it. */
 export function fits(type, text) {
-  return FITTING[type].test(text);
+  if (!FITTING[type].test(text)) return false;
+  if (type === "number") return Number.isFinite(Number(text.replaceAll("_", "")));
+  const day = type === "date" && text.match(/^\d{4}-\d\d-\d\d/)?.[0];
+  // A day that doesn't exist is either invalid, or moves into the next month.
+  return !day || new Date(day).toJSON()?.slice(0, day.length) === day;
+}
+
+/** Returns the type of a hidden value for which none was chosen. A password is no number. */
+export function typeOfHidden(target) {
+  return typeOfVersion(target) === "number" ? "string" : "";
 }
 
 /** Returns the type as which a version is edited, or "" if its text and content type decide. */
@@ -75,7 +86,7 @@ export function typeWarning(target, kind) {
   return "";
 }
 
-function typeOfVersion(version) {
+export function typeOfVersion(version) {
   return typeOf({ ...version, value: version.text ?? "" });
 }
 

@@ -16,6 +16,7 @@
 const HOLDER = "console";
 const LEASE_MS = 15000;
 const LOCK_WAIT_MS = 2000;
+const MIN_TTL_MS = 1000;
 const MAX_REASON_BYTES = 256;
 const STILL_LOCKED = `The lock may stay held for up to ${LEASE_MS / 1000} seconds.`;
 const CHANGED = { code: "revision_mismatch" };
@@ -66,18 +67,25 @@ export async function findOut(client, request) {
   }
 }
 
-/** Returns the change that makes a key `target`, which can be a delete, if it is still `seen`. */
-export function keyChange(client, key, { seen, target, reason, kind = "" }) {
+/**
+ * Returns the change that makes a key `target`, which can be a delete, if it is still `seen`. With
+ * `keepsExpiry`, the new value gets the time that the old one has left.
+ */
+export function keyChange(client, key, { seen, target, reason, kind = "", keepsExpiry = false }) {
   checkReason(reason);
   return {
     resource: key,
-    isFenced: () => client.fenced(key),
+    isFenced: () => !keepsExpiry && client.fenced(key), // a put with a TTL gets its own token
     // The condition for a deleted key is only "does not exist", which a later delete meets, too.
     isUnchanged: async () => ((await entryOf(client, key))?.revision ?? 0) === seen.revision,
     async send(token) {
       const options = { ifRevision: seen.deleted ? 0 : seen.revision, reason, token };
       if (target.deleted) return client.delete(key, options);
       const { bytes: value, contentType } = target;
+      if (keepsExpiry) {
+        const ttlMs = Math.max((await entryOf(client, key))?.remainingMs ?? 0, MIN_TTL_MS);
+        return client.putWithTtl(key, value, { ...options, contentType, ttlMs });
+      }
       if (!kind) return client.put(key, value, { ...options, contentType });
       // Only a transaction can carry a kind.
       const { ifRevision } = options;
@@ -89,7 +97,7 @@ export function keyChange(client, key, { seen, target, reason, kind = "" }) {
       const entry = await entryOf(client, key);
       return entry && [entry, ...entry.history].find((version) => version.requestId === id);
     },
-    describe({ version, revision }) {
+    describe({ version = seen.version + 1, revision }) {
       if (target.deleted) return `The key was deleted at revision ${revision}.`;
       const written = `It was written as v${version}, at revision ${revision}.`;
       if (version <= seen.version + 1) return written;

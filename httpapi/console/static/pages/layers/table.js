@@ -7,7 +7,7 @@ import { numbered } from "../../lib/copy.js";
 import { h, render } from "../../lib/dom.js";
 import { plural } from "../../lib/format.js";
 import { pacedBy } from "../../lib/poll.js";
-import { href } from "../../lib/router.js";
+import { href, remember, remembered } from "../../lib/router.js";
 import { badge, filterInput } from "../../lib/ui.js";
 import { preview } from "../keys/folderkeys.js";
 import { Pages } from "../keys/parts.js";
@@ -32,8 +32,8 @@ export class LayersTable {
   #prefixes;
   #view;
   #refresh;
-  #pages = new Pages(() => this.#restart());
-  #contains = "";
+  #pages = new Pages(() => this.#restart(), "keys");
+  #contains = remembered("filter") ?? "";
   #reading = new AbortController();
   #shown; // the store and revision on screen. Undefined if the user has asked for other rows
   #status = h("span", { class: "muted small" });
@@ -43,8 +43,9 @@ export class LayersTable {
     this.#context = context;
     this.#prefixes = prefixes;
     this.#view = view;
-    const filter = filterInput("Filter by name", "", (text) => {
+    const filter = filterInput("Filter by name", this.#contains, (text) => {
       this.#contains = text.trim();
+      remember("filter", this.#contains);
       this.#pages.reset();
       this.#restart();
     });

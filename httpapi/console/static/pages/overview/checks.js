@@ -16,6 +16,7 @@ import { verdictOf } from "../cluster/health.js";
 import { limitsOf, NEARLY_FULL } from "../keys/quotas.js";
 import { DecisionPages, Holders } from "../refusals/record.js";
 import { senderName } from "../refusals/wording.js";
+import { STORY_REASON } from "../timeline/story.js";
 import { treeFindings } from "./trees.js";
 
 export const MAX_SCOPES = 16; // each costs a request
@@ -74,7 +75,8 @@ async function checkLateWrites({ rights, signal, holders, record }) {
   const filter = { late: true, since: "1h" };
   const page = await record.read(scopes, { ...filter, limit: MAX_LATE_WRITES, signal });
   const keyOf = (decision) => decision.key ?? decision.resource;
-  const late = page.decisions.filter((d) => !isHidden(keyOf(d)));
+  const visible = page.decisions.filter((d) => !isHidden(keyOf(d)));
+  const late = visible.filter((d) => d.reason !== STORY_REASON);
   const newest = late.filter((d) => d === late.find((other) => keyOf(other) === keyOf(d)));
   const names = await holders.find(newest);
   const findings = newest.map((d, i) => ({
@@ -88,7 +90,9 @@ async function checkLateWrites({ rights, signal, holders, record }) {
       h("p", "The store refused the write ", when(d.at), `, because ${whyLate(d)}.`),
   }));
   const writes = late.length === 0 ? "no write" : plural(late.length, "write");
-  return result(findings, `The last hour's record has ${writes} from a former lock holder.`,
+  const besides = late.length < visible.length ? ", apart from the late-worker story" : "";
+  const text = `The last hour's record has ${writes} from a former lock holder${besides}.`;
+  return result(findings, text,
     page.next && `Only the newest ${MAX_LATE_WRITES} were checked.`, only(scopes));
 }
 

@@ -7,6 +7,9 @@ import { navigate } from "../../lib/router.js";
 const LEASE_MS = 3000; // of worker A
 const READING_MS = 1200;
 
+/** The late write has this reason, by which the overview knows that nothing needs attention. */
+export const STORY_REASON = "the console's late-worker story";
+
 export class Story {
   narration = h("div", { role: "status" });
   button; // absent if the user has no place for a scratch key
@@ -49,7 +52,8 @@ export class Story {
       await this.#tell(`Worker B takes over with a higher token, ${shortNumber(b.token)}.`);
       await client.put(key, "the report of B", { token: b.token });
       await this.#tell("B writes its report.");
-      await expectRefusal(client.put(key, "the report of A", { token: a.token }));
+      const late = { token: a.token, reason: STORY_REASON };
+      await expectRefusal(client.put(key, "the report of A", late));
       await this.#tell("A wakes up and writes, as if it still held the lock.", "danger");
     } finally {
       await client.delete(key, { token: b.token, reason: "the story cleans up" });

@@ -1,0 +1,118 @@
+// What a draft would do to a key, and how the editor shows that.
+
+import { h } from "../../lib/dom.js";
+import { duration, plural } from "../../lib/format.js";
+import { reveal } from "../../lib/reveal.js";
+import { authorOf, reasonOf, verdict } from "./parts.js";
+import { diffView, note } from "./value.js";
+import { afterWrite, kindFor, typeOfVersion, typeWarning } from "./valuetype.js";
+
+/**
+ * Asks the store what would happen if `target` replaced `seen`, the current version. The result has
+ * the fields that keyChange needs, and:
+ *
+ *   after       the version that the store would have
+ *   masked      the values must not be shown
+ *   fenced      the write takes the key's lock
+ *   endsExpiry  the key had a TTL or a lease, and will be permanent
+ *   refusals    why the write would fail
+ */
+export async function reviewOf({ client, rights }, draft, seen, target) {
+  const { key } = draft;
+  const kind = kindFor(seen, target);
+  const common = { seen, masked: draft.isHidden };
+  const expires = seen.leased && !seen.deleted;
+  if (expires && !target.deleted && !draft.isPermanent) {
+    // A put with a TTL has no kind, but a content type also makes a string.
+    const contentType = target.contentType || (kind?.startsWith("string") ? "text/plain" : "");
+    const after = { ...target, contentType };
+    const detail = "To keep the key's expiry, you need the right “lock” on it. " +
+      "Or go back and make the key permanent.";
+    const refusals = rights.can("lock", key) ? [] : [{ detail }];
+    return { ...common, target: after, after, keepsExpiry: true, refusals };
+  }
+  const op = target.deleted
+    ? { op: "delete", key }
+    : { op: "put", key, value: target.bytes, contentType: target.contentType || undefined, kind };
+  const [refusals, fenced] =
+    await Promise.all([client.checkTxn({ resource: key, ops: [op] }), client.fenced(key)]);
+  if (fenced && !rights.can("lock", key)) {
+    refusals.push({ detail: "The key is fenced, and you lack the right “lock” on it." });
+  }
+  // The key may also have expired while the user was writing.
+  const hadExpiry = seen.leased || draft.seen.leased;
+  const endsExpiry = hadExpiry && !target.deleted;
+  const after = afterWrite(seen, target, kind);
+  return { ...common, target, kind, after, fenced, endsExpiry, refusals };
+}
+
+export function maySave({ refusals, seen, target, kind, masked, endsExpiry }) {
+  if (refusals.length > 0) return false;
+  const changesKind = kind !== undefined && kind !== seen.kind;
+  const isGuess = masked && target.typed; // a disabled button would tell that it is right
+  return isGuess || changesKind || endsExpiry || !isSame(seen, target);
+}
+
+function isSame(a, b) {
+  if (a.deleted || b.deleted) return a.deleted === b.deleted;
+  return (a.contentType ?? "") === b.contentType && a.bytes.length === b.bytes.length &&
+    a.bytes.every((byte, i) => byte === b.bytes[i]);
+}
+
+export function conflictView({ before, current, masked }) {
+  const verb = current.deleted ? "deleted" : "changed";
+  const who = current.revision ? authorOf(current) : "Somebody";
+  return [
+    h("div", { class: "notice warn", role: "alert" },
+      h("strong", before ? `${who} has ${verb} this key meanwhile` : "This key exists already"),
+      h("p", reasonOf(current))),
+    before && diffCard("Their change", diffView(before, current, masked)),
+  ];
+}
+
+export function effectView(review, conflict) {
+  const { seen, after, masked, fenced, keepsExpiry, endsExpiry, refusals } = review;
+  const title = conflict ? "Your change, which replaces theirs" : "Your change";
+  const warnings = [
+    typeWarning(after, review.kind) || unseenWarning(review),
+    endsExpiry && "The key will be permanent. It stays until somebody deletes it.",
+  ];
+  const passes = refusals.length === 0;
+  return [
+    diffCard(title, [diffView(seen, after, masked), masked && !after.deleted && outline(after)]),
+    warnings.filter(Boolean).map((text) => h("p", { class: "notice warn", role: "alert" }, text)),
+    // The store has no dry run of a put with a TTL.
+    keepsExpiry && passes ? expiryNotice(seen) : verdict(refusals),
+    fenced && passes &&
+      h("p", { class: "muted" }, "The key is fenced, so the console takes its lock for the write."),
+  ];
+}
+
+// Describes a hidden value without giving it away.
+function outline(version) {
+  const { text } = version;
+  if (text === null) return note("The new value is binary.");
+  if (text === "") return note("The new value is empty.");
+  const lines = plural(text.replace(/\n$/, "").split("\n").length, "line");
+  return note(`The new value has the type ${typeOfVersion(version)}, and ${lines}.`);
+}
+
+// Names the characters that are new, and that the diff doesn't show. Or it returns "".
+function unseenWarning({ seen, after, masked }) {
+  const hasNew = (test) => test(after.text ?? "") && (masked || !test(seen.text ?? ""));
+  const isPaddedLine = (text) => text !== text.trim() && !text.trim().includes("\n");
+  if (typeOfVersion(after) === "string" && hasNew(isPaddedLine)) {
+    return "The value begins or ends with a space or a line break, which programs get too.";
+  }
+  const hasInvisible = (text) => text.split(/\r?\n/).some((line) => reveal(line) !== line);
+  return masked && hasNew(hasInvisible) ? "The value contains an invisible character." : "";
+}
+
+function expiryNotice({ remainingMs = 0 }) {
+  return h("p", { class: "notice" }, `The key will still expire, in ${duration(remainingMs)}.`);
+}
+
+function diffCard(title, diff) {
+  return h("div", { class: "card key-value" },
+    h("div", { class: "card-header" }, h("h3", title)), diff);
+}
