@@ -17,7 +17,7 @@ final class ConfigValues {
   private final List<ConfigCheck<?>> checks = new ArrayList<>();
   private final List<Runnable> listeners = new ArrayList<>();
   private ConfigDocument document; // null before the first
-  private boolean torn; // an error has cut a change short, so the listeners may disagree
+  private int astray; // this many of the first listeners may have other values than those in use
   private volatile List<Object> values = List.of(); // one for each check
 
   ConfigValues(List<String> layers, BooleanSupplier isOpen) {
@@ -30,7 +30,7 @@ final class ConfigValues {
   }
 
   boolean areOf(ConfigDocument other) {
-    return !torn && other.equals(document);
+    return astray == 0 && other.equals(document);
   }
 
   /** Adds a check, unless it refuses the current document. */
@@ -58,49 +58,49 @@ final class ConfigValues {
     return results;
   }
 
-  /** Replaces all values at once, or throws a DocumentException and keeps them. */
+  /**
+   * Replaces all values at once. If a listener fails, this throws and keeps them, and the listeners
+   * need {@link #restoreListeners} or another replace.
+   */
   void replace(ConfigDocument next, List<Object> results) {
     if (!isOpen.getAsBoolean()) {
       return;
     }
     List<Object> previous = values;
-    var notified = new ArrayList<Runnable>();
-    boolean wasTorn = torn;
-    torn = true;
     values = results;
     try {
-      for (Runnable listener : listeners) {
-        callListener(listener);
-        notified.add(listener);
+      for (int i = 0; i < listeners.size(); i++) {
+        astray = Math.max(astray, i + 1); // one that fails may have done half of its work
+        callListener(listeners.get(i));
       }
-    } catch (DocumentException e) {
-      values = previous;
-      notified.forEach(listener -> Log.notifyListener(this::callListener, listener));
-      torn = wasTorn;
-      throw e;
-    } catch (Error e) {
+    } catch (DocumentException | Error e) {
       values = previous;
       throw e;
     }
     document = next;
-    torn = false;
+    astray = 0;
   }
 
-  /** Gives the listeners the values in use again, if an error has cut a change short. */
-  void restoreListeners() {
-    if (!torn) {
+  /**
+   * Gives the values in use to the listeners that have seen others. If one fails at that, no
+   * document is accepted without another call of the listeners.
+   */
+  void restoreListeners(ConfigDocument refused) {
+    if (refused.equals(document)) { // a listener has just failed with these very values
       return;
     }
     boolean restored = true;
-    for (Runnable listener : listeners) {
+    for (int i = 0; i < astray; i++) {
       try {
-        Log.notifyListener(this::callListener, listener);
-      } catch (Error e) { // it must not hold up the report of the refusal
+        callListener(listeners.get(i));
+      } catch (DocumentException | Error e) { // it must not hold up the report of the refusal
         restored = false;
         Log.listenerFailed(e);
       }
     }
-    torn = !restored;
+    if (restored) {
+      astray = 0;
+    }
   }
 
   DocumentException refusalFor(Throwable thrown) {

@@ -114,7 +114,8 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
 
   /**
    * Calls a listener with the value now, and from the daemon thread after each change. If it throws
-   * there, the change is refused, and the listeners before it get the previous value again.
+   * there, the change is refused, and it and the listeners before it get the previous value again.
+   * If one throws then too, even an undo is refused until the listeners have accepted a value.
    */
   public void subscribe(Consumer<? super T> listener) {
     lockOutsideCallback();
@@ -351,7 +352,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
   }
 
   private void refuseNewest(DocumentException why) {
-    values.restoreListeners();
+    values.restoreListeners(newest.document());
     refuse(new Refusal(newest.document(), why, ConfigValues.reasonOf(why)));
   }
 

@@ -18,6 +18,7 @@ import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Supplier;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -82,6 +83,65 @@ class ConfigTest extends Story {
     other.put(key, "2");
     Remote.await(() -> consumers().isEmpty());
     assertEquals(List.of(1, 7, 1, 2), seen);
+  }
+
+  @Test
+  void listenerThatFailsHalfwayGetsThePreviousValue() {
+    LiveConfig<Integer> config = kv.config(options, below(10));
+    var failing = new CopyOnWriteArrayList<Integer>();
+    var later = new CopyOnWriteArrayList<Integer>();
+    config.subscribe(k -> {
+      failing.add(k);
+      Objects.checkIndex(k, 5);
+    });
+    config.subscribe(later::add);
+    other.put(key, "7");
+    awaitConsumer("refused", "the program threw java.lang.IndexOutOfBoundsException; see its log");
+    assertEquals(List.of(1, 7, 1), failing);
+    other.put(key, "1");
+    awaitConsumer("healthy", "");
+    assertEquals(List.of(1, 7, 1), failing);
+    assertEquals(List.of(1), later);
+  }
+
+  @Test
+  void listenerThatCannotGoBackKeepsTheRefusal() {
+    LiveConfig<Integer> config = kv.config(options, below(10));
+    var seen = new CopyOnWriteArrayList<Integer>();
+    var failure = new AtomicReference<RuntimeException>();
+    config.subscribe(k -> {
+      seen.add(k);
+      if (failure.get() != null) {
+        throw failure.get();
+      }
+    });
+    failure.set(new IllegalStateException());
+    other.put(key, "7");
+    awaitConsumer("refused", "the program threw java.lang.IllegalStateException; see its log");
+    failure.set(new ArithmeticException());
+    other.put(key, "1");
+    awaitConsumer("refused", "the program threw java.lang.ArithmeticException; see its log");
+    assertEquals(List.of(1, 7, 1, 1), seen);
+    failure.set(null);
+    other.put(key, "2");
+    awaitConsumer("healthy", "");
+    assertEquals(List.of(1, 7, 1, 1, 2), seen);
+  }
+
+  @Test
+  void earlierListenerThatCannotGoBackIsCalledByTheUndo() {
+    LiveConfig<Integer> config = kv.config(options, below(10));
+    var seen = new CopyOnWriteArrayList<Integer>();
+    config.subscribe(k -> {
+      seen.add(k);
+      assertFalse(seen.equals(List.of(1, 7, 1)));
+    });
+    config.subscribe(k -> Objects.checkIndex(k, 5));
+    other.put(key, "7");
+    awaitConsumer("refused", "the program threw java.lang.IndexOutOfBoundsException; see its log");
+    other.put(key, "1");
+    awaitConsumer("healthy", "");
+    assertEquals(List.of(1, 7, 1, 1), seen);
   }
 
   @Test
