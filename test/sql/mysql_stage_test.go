@@ -58,6 +58,7 @@ func TestMySQLAlone(t *testing.T) {
 	if realMySQL != nil {
 		t.Run("hidden session", func(t *testing.T) { mariaHiddenSession(t, newMaria(t, server)) })
 		t.Run("kept definer", func(t *testing.T) { mysqlKeptDefiner(t, newMaria(t, server)) })
+		t.Run("partial revokes", func(t *testing.T) { mysqlPartialRevokes(t, newMaria(t, server)) })
 	}
 	t.Run("deadlocks", func(t *testing.T) { mariaDeadlocks(t, newMaria(t, server)) })
 	t.Run("rights", func(t *testing.T) { mariaRights(t, newMaria(t, server)) })

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	currentGuard   = 3
+	currentGuard   = 4
 	dailyID        = "0aa37d396834"
 	dailyProcedure = "PROCEDURE fencekv.lock_" + dailyID
 	dailyDefiner   = "SELECT definer FROM information_schema.routines WHERE routine_name = 'lock_" + dailyID + "'"
@@ -30,7 +30,7 @@ type oldShop struct {
 // storedProtect returns the SQL that releases have printed, by the version of its guard.
 func storedProtect(t *testing.T) map[int]string {
 	stored := map[int]string{}
-	for version, commit := range map[int]string{1: "145e8b72", 2: "95d1fb93"} {
+	for version, commit := range map[int]string{1: "145e8b72", 2: "95d1fb93", 3: "558b11ac"} {
 		dir := t.TempDir()
 		frozen.Unpack(t, "../compat/testdata/"+commit+"/kept-mysqlguard.tar.zst", dir)
 		script, err := os.ReadFile(filepath.Join(dir, "protect.sql"))
@@ -46,7 +46,7 @@ func mariaUpgrades(t *testing.T, server *servers.Server) {
 	for name, test := range map[string]func(*oldShop){
 		"age is a note": (*oldShop).ageIsNote, "stored SQL": (*oldShop).storedSQL, "other administrator": (*oldShop).otherAdministrator,
 		"interrupted install": (*oldShop).interruptedInstall, "interrupted upgrade": (*oldShop).interruptedUpgrade,
-		"current guard": (*oldShop).currentIsLeftAlone, "newer guard": (*oldShop).newerStays,
+		"current guard": (*oldShop).currentIsLeftAlone, "newer guard": (*oldShop).newerStays, "version 3": (*oldShop).fromVersion3,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &oldShop{maria: &maria{t: t, name: "shop", address: server.Address, store: clienttest.New(t)}, stored: stored}
@@ -211,6 +211,23 @@ func (s *oldShop) interruptedUpgrade() {
 	s.takeOver()
 	s.expect("keeper@%", dailyDefiner)
 	s.expect("0", "SELECT COUNT(*) FROM fencekv.upgrades")
+}
+
+// If this fails, the upgrade from the first version that has its number in its names disturbs a holder, or the
+// stored SQL of that version undoes it.
+func (s *oldShop) fromVersion3() {
+	s.must(s.administratorRights("keeper") + ";" + s.administratorRights("deputy"))
+	s.run("keeper", s.stored[3])
+	running := s.session(s.takeOver(), "DO 0")
+	s.paste(s.fencekv("jobs", 0, "The guard is outdated", "mysql", "status", "--exit-code"))
+	s.run("deputy", s.stored[3])
+	s.wantVersion(daily, currentGuard)
+	_, err := running.ExecContext(s.t.Context(), update)
+	check(s.t, err)
+	s.takeOver()
+	if _, err := running.ExecContext(s.t.Context(), update); err == nil {
+		s.t.Error("a holder of the old guard can write after a takeover")
+	}
 }
 
 // If this fails, jobs fail while somebody protects another table.

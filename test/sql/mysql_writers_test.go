@@ -52,3 +52,42 @@ func mariaWritingRunner(_ *testing.T, m *maria) {
 		m.job(m.name, 0, "", update)
 	}
 }
+
+// If this fails, protect refuses an account that can't write, or overlooks one that can. Only MySQL has partial revokes.
+func mysqlPartialRevokes(t *testing.T, m *maria) {
+	const all = "INSERT, UPDATE, DELETE, DROP, ALTER"
+	m.must("SET GLOBAL partial_revokes = ON")
+	defer m.must("SET GLOBAL partial_revokes = OFF")
+	db := m.name + "_db"
+	m.must("CREATE DATABASE " + db)
+	names := strings.NewReplacer("WHO", m.name, "HERE", db+".*", "PATTERN", "`"+m.name+"%`.*", "ESCAPED", "`"+m.name+"\\_db`.*")
+	for i, c := range []struct {
+		rights string
+		writes bool
+	}{
+		{"GRANT " + all + " ON *.* TO WHO; REVOKE " + all + " ON HERE FROM WHO", false},
+		{"GRANT INSERT ON *.* TO WHO; REVOKE INSERT ON mysql.* FROM WHO; REVOKE INSERT ON HERE FROM WHO", false},
+		{"GRANT INSERT ON *.* TO WHO", true},
+		{"GRANT INSERT ON *.* TO WHO; REVOKE INSERT ON mysql.* FROM WHO", true},
+		{"GRANT INSERT, DELETE ON *.* TO WHO; REVOKE DELETE ON HERE FROM WHO; REVOKE INSERT ON mysql.* FROM WHO", true},
+		{"GRANT INSERT ON *.* TO WHO; REVOKE INSERT ON HERE FROM WHO; GRANT INSERT ON THIS TO WHO", true},
+		{"GRANT INSERT ON HERE TO WHO", true},
+		{"GRANT INSERT ON PATTERN TO WHO", false}, // with partial revokes, a name has no wildcards
+		{"GRANT INSERT ON ESCAPED TO WHO", false},
+	} {
+		table := fmt.Sprint(db, ".orders", i)
+		m.must("CREATE TABLE " + table + " (id INT); " + names.Replace(strings.ReplaceAll(c.rights, "THIS", table)))
+		_, err := openSQL(t, "mysql", m.name+"@tcp("+m.address+")/").Exec("INSERT INTO " + table + " VALUES (1)")
+		if (err == nil) != c.writes {
+			t.Errorf("after %s, the account's write gives %v", c.rights, err)
+		}
+		protect := []string{"mysql", "protect", table, "--lock", db, "--runner", m.name}
+		if c.writes {
+			m.fencekv("root", 1, m.name+"@% can change", protect...)
+		} else {
+			m.fencekv("root", 0, "", protect...)
+			m.fencekv("root", 0, "", "lock", db, "--ttl=1h", "--mysql=mysql://"+m.name+"@"+m.address+"/information_schema", "--", "true")
+		}
+		m.must(names.Replace("DROP USER WHO; CREATE USER WHO"))
+	}
+}

@@ -17,7 +17,7 @@ import (
 )
 
 // version is that of the SQL.
-const version = 3
+const version = 4
 
 //go:embed sql
 var files embed.FS

@@ -15,6 +15,9 @@ import (
 
 // writersOf returns the query for the accounts and roles that can change tables without being holders.
 // tables has the columns of protected_tables. The query needs the name this_lock for a lock's ID.
+//
+// With MySQL's partial revokes, the name of a database has no wildcards. A global right then counts unless the
+// account's restrictions for the table's database include it.
 func writersOf(tables string) string {
 	return strings.Replace(strings.TrimSpace(source("writers")), "{{tables}}", tables, 1)
 }
