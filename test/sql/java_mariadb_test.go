@@ -45,8 +45,10 @@ func TestJavaOnMariaDB(t *testing.T) {
 		b.must(update, "release")
 	}
 
+	javaWritingRunner(m, b)
+
 	// Java words the guard's findings itself, and must agree with the command line.
-	m.must(`CREATE USER web, batch, ''@'192.0.2.1'; GRANT UPDATE ON reports TO web, batch, ` + m.name + `; CREATE TABLE gone (id INT);
+	m.must(`CREATE USER web, batch, ''@'192.0.2.1'; GRANT UPDATE ON reports TO web, batch; CREATE TABLE gone (id INT);
 		CREATE TABLE parents (id INT PRIMARY KEY); INSERT INTO parents VALUES (1);
 		ALTER TABLE reports ADD FOREIGN KEY (id) REFERENCES parents (id) ON DELETE CASCADE; SET GLOBAL innodb_flush_log_at_trx_commit = 2`)
 	m.fencekv("root", 0, "", "mysql", "protect", "reports", "gone", "--lock", daily, "--runner", m.name+"@%", "--shared-with", "batch")
@@ -57,7 +59,7 @@ func TestJavaOnMariaDB(t *testing.T) {
 	status, err := admin.StatusOf(t.Context(), daily)
 	check(t, err)
 	gaps := status.Gaps
-	for _, part := range []string{m.name + "@% can change", "web@% can change", "cascade", "no longer exists", "anonymous", "A crash"} {
+	for _, part := range []string{"web@% can change", "cascade", "no longer exists", "anonymous", "A crash"} {
 		checkHas(t, strings.Join(gaps, "\n"), part)
 	}
 	javaStart(s, url, "GAPS="+strings.Join(gaps, "\n")).must("gaps")
@@ -67,6 +69,30 @@ func TestJavaOnMariaDB(t *testing.T) {
 	m.must("CREATE DATABASE shop; CREATE TABLE shop.reports (body TEXT); CREATE USER jobs")
 	check(t, admin.Run(t.Context(), storedProtect(t)[1]))
 	javaStart(s, jdbcScheme+m.address+"/?user=jobs"+ownDriver, "GAPS=").must("gaps")
+}
+
+// If this fails, Java starts a job that the command refuses, or the other way round. A thread without a lease
+// could then write late rows with the pool's own account.
+func javaWritingRunner(m *maria, w javaWorker) {
+	role, account := m.name+"_role", m.name+"@%"
+	for _, c := range []struct{ change, sharer, state string }{
+		{"GRANT UPDATE ON reports TO " + m.name, "nobody", "FK412"},
+		{"DO 0", account, accepted},
+		{"REVOKE UPDATE ON reports FROM " + m.name + "; CREATE ROLE " + role + "; GRANT UPDATE ON reports TO " + role, "nobody", accepted},
+		{"GRANT " + role + " TO " + m.name + "; SET DEFAULT ROLE " + role + either(" FOR ", " TO ") + m.name, "nobody", "FK412"},
+		{"DO 0", role, accepted},
+		{"DO 0", m.name, accepted},
+		{"DROP ROLE " + role, "nobody", accepted},
+	} {
+		m.must(c.change)
+		m.fencekv("root", 0, "", "mysql", "protect", "reports", "--lock", daily, "--shared-with", c.sharer)
+		const fence = "SELECT max_token FROM fencekv.fences WHERE lock_name = '" + daily + "'"
+		before := m.read(fence)
+		w.expect("checkNewPool", c.state)
+		if c.state != accepted {
+			m.expect(before, fence)
+		}
+	}
 }
 
 // ownDriver keeps the driver of MariaDB from taking a URL that is meant for Connector/J.

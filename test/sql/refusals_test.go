@@ -112,3 +112,28 @@ func TestOpenTableIsRefused(t *testing.T) {
 	s.locked(s.as("other"), 0, "", "true")
 	s.owner.expect(noToken, update)
 }
+
+// If this fails, Java starts a job on a table that accepts late writes, or refuses one that the command starts.
+func TestJavaRefusesOpenTable(t *testing.T) {
+	t.Parallel()
+	s := newStage(t)
+	const replace = `DROP TABLE reports; CREATE TABLE reports (body text)`
+	s.owner.must(`GRANT ALL ON fencekv_fences TO other`)
+	w := javaStart(s, javaURL(s.as("other")))
+	for _, c := range []struct{ change, state string }{
+		{`SELECT`, accepted},
+		{`ALTER TABLE reports DISABLE TRIGGER USER; GRANT TRIGGER ON reports TO other`, "FK412"},
+		{replace, "FK412"},
+		{`GRANT TRIGGER ON reports TO other`, accepted},
+		{pgguard.Rule{Lock: daily, Warn: true}.Protect("reports") + replace, accepted},
+		{pgguard.Protect("others", "reports") + replace + `; CREATE TABLE notes ();` + pgguard.Protect(daily, "notes"), accepted},
+	} {
+		s.owner.must(c.change)
+		w.expect("checkNewPool", c.state)
+		code := 125
+		if c.state == accepted {
+			code = 0
+		}
+		s.locked(s.as("other"), code, "", "true")
+	}
+}

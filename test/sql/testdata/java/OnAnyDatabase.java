@@ -96,6 +96,13 @@ abstract class OnAnyDatabase extends Worker {
     }
   }
 
+  /** Has new sessions, because an old one keeps the roles that it has logged in with. */
+  public void checkNewPool() throws Exception {
+    try (var pool = pool(2); Lease lease = lock(DAILY)) {
+      lease.fence(pool);
+    }
+  }
+
   public void checkRepeatedFence() throws Exception {
     try (var pool = pool(1); Lease lease = lock(DAILY)) {
       expect(true, lease.fence(pool) == lease.fence(pool));
@@ -113,7 +120,8 @@ abstract class OnAnyDatabase extends Worker {
         return (Connection) Proxy.newProxyInstance(Worker.class.getClassLoader(),
             new Class<?>[] {Connection.class}, (proxy, method, args) -> {
               Object result = method.invoke(real, args);
-              if (method.getName().equals("close") && ++closes == 2) {
+              // The first two connections ask for the product, and look for a bypass.
+              if (method.getName().equals("close") && ++closes == 3) {
                 throw new SQLException("the driver has failed", "HY000");
               }
               return result;

@@ -66,7 +66,7 @@ final class OnMariadb extends OnAnyDatabase {
 
   public void checkWarningWhileWaiting() throws Exception {
     DataSource busy = new DelegatingDataSource(plain()) {
-      private int tries = -1; // the first connection only asks for the product
+      private int tries = -2; // two connections ask for the product, and look for a bypass
 
       @Override
       public Connection getConnection() throws SQLException {

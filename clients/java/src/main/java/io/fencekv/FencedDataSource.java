@@ -7,6 +7,7 @@ import java.sql.SQLFeatureNotSupportedException;
 import java.sql.SQLNonTransientException;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.logging.Logger;
@@ -14,6 +15,9 @@ import javax.sql.DataSource;
 
 /** Hands out connections that carry the token of a lease, until the lease ends. */
 final class FencedDataSource implements DataSource {
+  private static final String DEADLOCK = "40001"; // in MySQL, as when another lock changes accounts
+  private static final int CHECK_TRIES = 5;
+
   private final Lease lease;
   private final DataSource pool;
   private final FencedDataSource outer; // whose token its connections carry, too, or null
@@ -59,6 +63,11 @@ final class FencedDataSource implements DataSource {
 
   /** Registers the token, and returns the name of the enforcement point. */
   String register(Runnable ifUnknown) throws SQLException {
+    Optional<String> bypass = findBypass();
+    if (bypass.isPresent()) {
+      throw new SQLNonTransientException(
+          describeToken() + " is not registered: " + bypass.get(), "FK412");
+    }
     String point;
     try {
       point = guard.register();
@@ -80,6 +89,20 @@ final class FencedDataSource implements DataSource {
     }
     logGaps();
     return point;
+  }
+
+  /** A check that can't run proves nothing. The steps after it report such trouble. */
+  private Optional<String> findBypass() {
+    for (int tries = 1; tries <= CHECK_TRIES; tries++) {
+      try {
+        return guard.findBypass();
+      } catch (SQLException e) {
+        if (!Sql.state(e).equals(DEADLOCK)) {
+          break;
+        }
+      }
+    }
+    return Optional.empty();
   }
 
   /** The lock works without this check. */

@@ -96,7 +96,8 @@ public final class Lease extends KeyWriter implements AutoCloseable {
    * <p>The result is another data source, so it doesn't take part in transactions on the pool. For
    * beans that got theirs at the start, use a {@link LeaseAwareDataSource}.
    *
-   * @throws SQLException if the work must not start. The SQLSTATE FK409 means a newer holder
+   * @throws SQLException if the work must not start. The SQLSTATE FK409 means a newer holder,
+   *     and FK412 that the database would accept late writes from this data source
    * @throws FencekvException if the lease is lost, or the store can't record the enforcement point
    */
   public DataSource fence(DataSource dataSource) throws SQLException {

@@ -7,6 +7,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.HexFormat;
 import java.util.List;
+import java.util.Optional;
 import java.util.Set;
 import javax.sql.DataSource;
 
@@ -32,6 +33,15 @@ final class MysqlGuard implements SqlGuard {
     this.storeId = lease.storeId();
     this.pool = pool;
     this.factory = factory != null ? factory : HikariCopy.of(pool).orElse(null);
+  }
+
+  @Override
+  public Optional<String> findBypass() throws SQLException {
+    return Sql.once(pool, connection -> {
+      checkNoTransaction(connection);
+      connection.setAutoCommit(true);
+      return MysqlGaps.read(connection, procedure()).findOwnRight(connection);
+    });
   }
 
   @Override
@@ -80,7 +90,7 @@ final class MysqlGuard implements SqlGuard {
 
   @Override
   public List<String> gaps() throws SQLException {
-    return Sql.once(pool, connection -> MysqlGaps.read(connection, procedure()));
+    return Sql.once(pool, connection -> MysqlGaps.read(connection, procedure()).sentences());
   }
 
   /** An account belongs to one lock, and has no rights on the tables of others. */

@@ -4,6 +4,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.SQLWarning;
 import java.util.List;
+import java.util.Optional;
 import javax.sql.DataSource;
 
 /** Registers a token with the guard in PostgreSQL. {@link PostgresSession} shows it. */
@@ -35,6 +36,30 @@ final class PostgresGuard implements SqlGuard {
       FROM pg_trigger WHERE position(convert_to(?::text, getdatabaseencoding())
         || decode('00', 'hex') || 'per-transaction'::bytea IN tgargs) = 1 LIMIT 1""";
 
+  /**
+   * Names a table of the lock whose trigger is missing or disabled, if this role may not restore
+   * it. Like the command line, it reads only the catalog, and so works with every guard.
+   */
+  private static final String OPEN_TABLE = """
+      SELECT c.oid::regclass::text
+      FROM pg_proc saved, json_to_recordset(nullif(split_part(prosrc, '$rules$', 2), '')::json)
+          AS r(schema name, name name, rule text[])
+        JOIN pg_namespace n ON nspname = r.schema
+        JOIN pg_class c ON relnamespace = n.oid AND relname = r.name AND relkind IN ('r', 'p', 'f')
+      WHERE saved.proname = 'fencekv_saved_rules' AND rule[1] = ?
+        AND rule[2] IS DISTINCT FROM 'warn' AND NOT pg_has_role(relowner, 'USAGE')
+        AND NOT coalesce((
+          SELECT bool_or(tgenabled IN ('O', 'A')) FROM pg_trigger JOIN pg_proc p ON p.oid = tgfoid
+          WHERE tgrelid = c.oid AND tgtype & 1 = 0
+            AND p.proname IN ('fencekv_guard', 'fencekv_lenient_guard')
+        ), has_table_privilege(c.oid, 'TRIGGER'))
+      ORDER BY 1 LIMIT 1""";
+
+  /** The planner overestimates queries of the catalog, and would compile them for seconds. */
+  private static final String PREPARE_FOR_CATALOG = """
+      SELECT set_config('jit', 'off', true),
+        set_config('idle_in_transaction_session_timeout', '5s', true)""";
+
   private final Lease lease;
   private final Platform platform;
   private final String storeId;
@@ -48,6 +73,23 @@ final class PostgresGuard implements SqlGuard {
     this.platform = lease.caller().platform();
     this.storeId = lease.storeId();
     this.pool = pool;
+  }
+
+  /** A pooler is no bypass, because a session gets the token only where that is safe. */
+  @Override
+  @SuppressWarnings("try")
+  public Optional<String> findBypass() throws SQLException {
+    List<String> open = Sql.once(pool, connection -> {
+      checkNoWrites(connection);
+      connection.setAutoCommit(false);
+      try (Sql.Finally end = connection::rollback) {
+        Sql.row(connection, PREPARE_FOR_CATALOG);
+        return Sql.row(connection, OPEN_TABLE, lease.resource());
+      }
+    });
+    return open.stream().findFirst().map(table -> table + " would accept late writes, because its "
+        + "trigger is missing or disabled, and this role can't restore it\nRun fencekv postgres "
+        + "repair as its owner. If your jobs replace the table, run that as a superuser.");
   }
 
   @Override

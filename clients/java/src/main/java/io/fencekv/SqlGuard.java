@@ -3,9 +3,16 @@ package io.fencekv;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
+import java.util.Optional;
 
 /** The guard of one database, as one lease uses it. The methods are called in this order. */
 interface SqlGuard {
+  /**
+   * Returns why a late write of this pool would pass, in the cases in which the command line
+   * refuses to start a job. It changes nothing.
+   */
+  Optional<String> findBypass() throws SQLException;
+
   /** Makes the database accept only this token, and returns its name as an enforcement point. */
   String register() throws SQLException;
 
