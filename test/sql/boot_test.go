@@ -82,6 +82,14 @@ func TestBootStages(t *testing.T) {
 	s.runCases("Stages", "FIRST_URL="+s.addSharedNotes())
 }
 
+// If this fails, the tasks of a job lose their writes, or one that never runs keeps the job locked.
+func TestBootTasks(t *testing.T) {
+	s := newBootStage(t, 1)
+	url := s.addSharedNotes()
+	s.must("CREATE TABLE mails (id int)")
+	s.runCases("Tasks", "FIRST_URL="+url)
+}
+
 // addSharedNotes makes a database with a protected table that the returned URL may change without a token.
 func (s *bootStage) addSharedNotes() string {
 	url := s.addPostgres()

@@ -321,19 +321,6 @@ final class Gaps extends Cases {
     }
   }
 
-  public void taskThatOutlivesItsJobLosesTheDatabase() throws Exception {
-    try (var app = logged(OwnExecutor.class, FENCED)) {
-      var ended = new CompletableFuture<Void>();
-      var task = new FutureTask<>(() -> {
-        ended.join();
-        return insert(app, "dataSource", "outlived");
-      });
-      app.getBean(Jobs.class).fenced(() -> app.getBean(Executor.class).execute(task));
-      ended.complete(null);
-      fails("has ended", task::get);
-    }
-  }
-
   public void executorThatCannotBeFenced() {
     fails("the executor forks", () -> logged(ClassOfTheJdk.class, FENCED));
     logged(ClassOfTheJdk.class, FENCED, "fencekv.unfenced=forks").close();

@@ -78,7 +78,7 @@ final class ExecutorBeans {
     }
     if (!settings.strictFencing()) {
       Object executor = findAsyncExecutor();
-      if (isUnmanaged(executor) && !FencedExecutor.passesLeases(executor)) {
+      if (isUnmanaged(executor) && !adoptIfPassing(executor)) {
         gaps.add("@Async methods run without the job's token\n" + BE_STRICT);
       }
     }
@@ -97,11 +97,23 @@ final class ExecutorBeans {
       passes = fencing.decorate(executor) || passing.contains(name);
       remedy = "Let its @Bean method return an interface, such as ExecutorService.";
     } else {
-      passes = FencedExecutor.passesLeases(executor);
+      passes = adoptIfPassing(executor);
       remedy = BE_STRICT;
     }
     return passes ? List.of() : List.of("the executor " + name + " runs a job's tasks without its "
         + "token\n" + remedy + " If they write no protected table, add it to fencekv.unfenced.");
+  }
+
+  /**
+   * Reports whether the application's own decorator passes leases. Ours is then added, because jobs
+   * must know the tasks that have their lease.
+   */
+  private boolean adoptIfPassing(Object executor) {
+    boolean passes = FencedExecutor.passesLeases(executor);
+    if (passes) {
+      fencing.decorate(executor);
+    }
+    return passes;
   }
 
   private Object findAsyncExecutor() {

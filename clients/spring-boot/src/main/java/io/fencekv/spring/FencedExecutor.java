@@ -10,7 +10,6 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.RejectedExecutionHandler;
 import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Supplier;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.aopalliance.intercept.MethodInvocation;
@@ -58,7 +57,7 @@ final class FencedExecutor implements MethodInterceptor {
     }
     TaskDecorator own = decoratorOf(executor).orElse(task -> task);
     if (!(own instanceof Decorator)) {
-      new DirectFieldAccessor(executor).setPropertyValue(DECORATOR, new Decorator(own));
+      new DirectFieldAccessor(executor).setPropertyValue(DECORATOR, new Decorator(executor, own));
     }
     return true;
   }
@@ -86,43 +85,53 @@ final class FencedExecutor implements MethodInterceptor {
       return call.proceed();
     }
     Class<?> type = call.getMethod().getParameterTypes()[0];
+    if (type == Collection.class) {
+      return invokeMany(call, leases);
+    }
+    LeasedTask task = LeasedTask.waiting(leases);
     if (type == Runnable.class) {
-      arguments[0] = under(leases, (Runnable) arguments[0]);
+      arguments[0] = task.runnable((Runnable) arguments[0]);
     } else if (type == Callable.class) {
-      arguments[0] = under(leases, (Callable<?>) arguments[0]);
+      arguments[0] = task.callable((Callable<?>) arguments[0]);
     } else if (type == Supplier.class) {
-      arguments[0] = supplierUnder(leases, (Supplier<?>) arguments[0]);
-    } else if (type == Collection.class) {
+      arguments[0] = task.supplier((Supplier<?>) arguments[0]);
+    } else {
+      task.withdraw();
+    }
+    Object result = submit(call, task);
+    return FencedStage.replace(result, call.getMethod().getReturnType(), () -> {
+      // The stages that follow the task are submitted only after its end.
+      LeasedTask completion = LeasedTask.waiting(leases);
+      completion.expectWhile(task::hasStarted);
+      return step -> completion.runnable(step).run();
+    });
+  }
+
+  private static Object submit(MethodInvocation call, LeasedTask task) throws Throwable {
+    Object executor = call.getThis();
+    Object submitted = call.getArguments()[0];
+    try {
+      Object result = call.proceed();
+      task.expectWhile(() -> Backlog.hasSubmitted(executor, submitted, result));
+      return result;
+    } catch (Throwable rejection) {
+      task.withdraw();
+      throw rejection;
+    }
+  }
+
+  /** When invokeAll and invokeAny return, they have cancelled the tasks that are left. */
+  private static Object invokeMany(MethodInvocation call, List<Lease> leases) throws Throwable {
+    Object[] arguments = call.getArguments();
+    LeasedTask all = LeasedTask.waiting(leases);
+    try {
       arguments[0] = ((Collection<?>) arguments[0]).stream()
-          .map(task -> task instanceof Callable<?> callable ? under(leases, callable) : task)
+          .map(task -> task instanceof Callable<?> callable ? all.callable(callable) : task)
           .toList();
+      return call.proceed();
+    } finally {
+      all.withdraw();
     }
-    return FencedStage.replace(call.proceed(), call.getMethod().getReturnType(),
-        completion -> under(leases, completion).run());
-  }
-
-  private static Runnable under(List<Lease> leases, Runnable task) {
-    Runnable wrapped = task;
-    for (Lease lease : leases) {
-      wrapped = lease.wrap(wrapped);
-    }
-    return wrapped;
-  }
-
-  private static Callable<?> under(List<Lease> leases, Callable<?> task) {
-    Callable<?> wrapped = task;
-    for (Lease lease : leases) {
-      wrapped = lease.wrap(wrapped);
-    }
-    return wrapped;
-  }
-
-  private static Supplier<?> supplierUnder(List<Lease> leases, Supplier<?> task) {
-    return () -> {
-      var result = new AtomicReference<Object>();
-      under(leases, () -> result.set(task.get())).run();
-      return result.get();
-    };
   }
 
   private List<Lease> fencedLeases() {
@@ -165,9 +174,11 @@ final class FencedExecutor implements MethodInterceptor {
 
   /** The application's own decorator runs under the leases, too. */
   private final class Decorator implements TaskDecorator {
+    private final Object executor;
     private final TaskDecorator own;
 
-    Decorator(TaskDecorator own) {
+    Decorator(Object executor, TaskDecorator own) {
+      this.executor = executor;
       this.own = own;
     }
 
@@ -175,7 +186,13 @@ final class FencedExecutor implements MethodInterceptor {
     public Runnable decorate(Runnable task) {
       Runnable decorated = own.decorate(task);
       List<Lease> leases = fencedLeases();
-      return leases.isEmpty() || isScheduling() ? decorated : under(leases, decorated);
+      if (leases.isEmpty() || isScheduling()) {
+        return decorated;
+      }
+      LeasedTask leased = LeasedTask.waiting(leases);
+      Runnable queued = leased.runnable(decorated);
+      leased.expectWhile(() -> Backlog.hasDecorated(executor, queued, task));
+      return queued;
     }
   }
 }

@@ -3,6 +3,7 @@ package io.fencekv.spring;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Executor;
+import java.util.function.Supplier;
 
 /**
  * Repeats the result of a task's future under the task's leases. An executor completes its own
@@ -21,16 +22,16 @@ final class FencedStage<T> extends CompletableFuture<T> {
   }
 
   /** Replaces what an executor's method has returned, if its declared type can have stages. */
-  static Object replace(Object result, Class<?> declared, Executor underLeases)
+  static Object replace(Object result, Class<?> declared, Supplier<Executor> underLeases)
       throws ReflectiveOperationException {
     if (result instanceof CompletionStage<?> stage
         && declared.isAssignableFrom(CompletableFuture.class)) {
-      return after(stage.toCompletableFuture(), underLeases);
+      return after(stage.toCompletableFuture(), underLeases.get());
     }
     if (result != null && declared.getName().equals(LISTENABLE)) {
       var future = (CompletableFuture<?>) declared.getMethod("completable").invoke(result);
       return Class.forName(TO_LISTENABLE, true, declared.getClassLoader())
-          .getConstructor(CompletableFuture.class).newInstance(after(future, underLeases));
+          .getConstructor(CompletableFuture.class).newInstance(after(future, underLeases.get()));
     }
     return result;
   }

@@ -62,14 +62,14 @@ public final class FencekvAutoConfiguration {
     @Lazy
     JobLocks fencekvJobLocks(
         Fencekv client, FencekvProperties settings, Fencing fencing, ClientLife life) {
-      return new JobLocks(newProvider(client, settings, fencing, life));
+      return newLocks(client, settings, fencing, life);
     }
 
     @Bean
     @ConditionalOnMissingBean(LockProvider.class)
     LockProvider fencekvLockProvider(
         Fencekv client, FencekvProperties settings, Fencing fencing, ClientLife life) {
-      return newProvider(client, settings, fencing, life);
+      return newLocks(client, settings, fencing, life).provider();
     }
 
     @Bean
@@ -79,10 +79,11 @@ public final class FencekvAutoConfiguration {
       return new OwnProviders(settings, new Beans(beans, true));
     }
 
-    private static LockProvider newProvider(
+    private static JobLocks newLocks(
         Fencekv client, FencekvProperties settings, Fencing fencing, ClientLife life) {
       var provider = new FencekvLockProvider(client, settings, fencing.gaps(), life);
-      return settings.shedlockKeepAlive() ? provider.keptAlive() : provider;
+      return new JobLocks(settings.shedlockKeepAlive() ? provider.keptAlive() : provider,
+          settings.shedlockPrefix());
     }
   }
 }

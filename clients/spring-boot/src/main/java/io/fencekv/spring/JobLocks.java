@@ -2,6 +2,7 @@ package io.fencekv.spring;
 
 import java.time.Duration;
 import java.util.Optional;
+import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.LockProvider;
 import net.javacrumbs.shedlock.core.SimpleLock;
 
@@ -11,14 +12,18 @@ import net.javacrumbs.shedlock.core.SimpleLock;
  */
 public final class JobLocks {
   private final LockProvider provider;
+  private final String prefix;
+  private final LockProvider lingering;
 
-  JobLocks(LockProvider provider) {
+  JobLocks(LockProvider provider, String prefix) {
     this.provider = provider;
+    this.prefix = prefix;
+    this.lingering = new LingeringLocks(provider, prefix);
   }
 
   /** Returns the provider that keeps locks in fencekv. */
   public LockProvider provider() {
-    return provider;
+    return lingering;
   }
 
   /**
@@ -26,7 +31,11 @@ public final class JobLocks {
    * of instances that use only one of the two.
    */
   public LockProvider alongWith(LockProvider other) {
-    return times -> other.lock(times).flatMap(outer -> {
+    return new LingeringLocks(times -> lockBoth(other, times), prefix)::lock;
+  }
+
+  private Optional<SimpleLock> lockBoth(LockProvider other, LockConfiguration times) {
+    return other.lock(times).flatMap(outer -> {
       Optional<SimpleLock> inner = Optional.empty();
       try {
         inner = provider.lock(times);

@@ -36,7 +36,7 @@ final class SwitchedOffAutoConfiguration {
   static class ShedLock {
     @Bean
     JobLocks fencekvJobLocks() {
-      return new JobLocks(fencekvLockProvider());
+      return new JobLocks(fencekvLockProvider(), "");
     }
 
     /** Granting each lock would run a job on all instances, and denying it would hide why. */
