@@ -10,7 +10,7 @@ import (
 type AuditedSum struct {
 	From  uint64   // index of the audit before, 0 for the first
 	Index uint64   // of the audit's own entry; 0 before the first
-	Sum   [32]byte // over all decisions before that entry
+	Sum   [32]byte // over all decisions before that entry, and from Level8 on over the contents that it has read
 }
 
 // Sum returns a sum over all decisions so far. Replicas with the same log have the same sum.
@@ -34,6 +34,9 @@ func (b *Batch) addToSum(d *Decision) {
 		e.Uint(c.Value.Revision)
 		e.Uint(c.Value.Version)
 		e.Uint(c.Value.Token)
+		if b.s.level >= Level8 {
+			sumValue(e, c.Value)
+		}
 	}
 	b.summed = len(b.changes)
 	e.Int(b.s.clockMs)
@@ -73,6 +76,10 @@ func (b *Batch) addToSum(d *Decision) {
 	}
 	if b.s.level >= Level7 {
 		e.Uint(b.s.first)
+	}
+	if b.s.level >= Level8 {
+		e.Int(b.s.entryBytes + b.s.deletedBytes) // it shows how much history a write has kept
+		e.Uint(b.s.eventSeq)
 	}
 	if len(*b.s.issuers) > 0 {
 		e.Uint(uint64(b.s.logins.Len()))
@@ -141,6 +148,9 @@ func (op *Audit) apply(b *Batch) Decision {
 	last := b.s.audited
 	if op.Index != 0 && op.Index == last.Index && op.Sum != last.Sum {
 		return b.applied(Differs)
+	}
+	if b.s.level >= Level8 {
+		b.s.addContentsToSum()
 	}
 	b.s.audited = AuditedSum{From: last.Index, Index: b.s.index, Sum: b.s.sum}
 	return b.applied(Agrees)

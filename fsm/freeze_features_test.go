@@ -55,6 +55,7 @@ func (w *logWriter) sweeps() {
 	w.do("first", txn)
 	w.do("second", txn)
 	w.do("longer", &fsm.SetPolicy{Prefix: "many/", RetentionMs: 9_000})
+	w.do("", &fsm.Audit{}) // which has too many keys as well
 	w.snapshot()
 	w.do("", &fsm.Tick{})
 }

@@ -33,6 +33,11 @@ func TestReplicasAgree(t *testing.T) {
 			return
 		}
 		want := image(t, last)
+		audit, at := fsm.NewCommand(fsm.Request{}, &fsm.Audit{}), fsm.Position{Index: last.Index() + 1}
+		running, _ := last.Apply(at, audit)
+		if restarted, _ := reread(t, last).Apply(at, audit); restarted.Sum() != running.Sum() {
+			t.Fatal("an audit finds other contents after a restart")
+		}
 		batch := first.Begin()
 		taken := map[*fsm.State][]byte{}
 		for i, e := range log {

@@ -44,8 +44,9 @@ type State struct {
 
 	erasedIndex uint64 // see ErasedIndex
 
-	sum     [32]byte // see Sum
-	audited AuditedSum
+	sum       [32]byte // see Sum
+	audited   AuditedSum
+	auditFrom string // see AuditFrom
 }
 
 // New returns the state of an empty store.

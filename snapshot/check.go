@@ -114,6 +114,8 @@ func (c *checker) checkRecord(k kind, record any) error {
 		err = c.checkFirstRevision(record)
 	case creation:
 		err = c.checkCreation(record)
+	case auditFrom:
+		err = c.checkAuditFrom(record)
 	case encryptedSource:
 		err = c.checkOrder(k, "the only one")
 	case *fsm.Waiter:

@@ -96,6 +96,9 @@ const (
 	kindEncryptedSource
 	kindCreation
 
+	// From format 8 on.
+	kindAuditFrom
+
 	kinds // one more than the highest
 )
 
@@ -113,7 +116,7 @@ var kindNames = [...]string{
 	kindSignOn: "settings for sign-on", kindPerson: "person",
 	kindHashRun: "hashes of requests", kindWindows: "windows of requests",
 	kindFirstRevision: "first revision", kindEncryptedSource: "mark of an encrypted cluster",
-	kindCreation: "creation of a principal",
+	kindCreation: "creation of a principal", kindAuditFrom: "place of the next audit",
 }
 
 func (k kind) String() string {
@@ -143,7 +146,10 @@ func (k kind) format() uint64 {
 	if k <= kindWindows {
 		return fsm.Level6
 	}
-	return fsm.Level7
+	if k <= kindCreation {
+		return fsm.Level7
+	}
+	return fsm.Level8
 }
 
 // Limits for reading, far above what a State can hold. They keep a damaged length from using up the

@@ -72,6 +72,8 @@ func Read(r io.Reader, limit int64) (*fsm.State, Info, error) {
 			builder.SetWindows(record)
 		case firstRevision:
 			builder.SetFirstRevision(uint64(record))
+		case auditFrom:
+			builder.SetAuditFrom(string(record))
 		case *fsm.Waiter:
 			builder.AddWaiter(record)
 		case *fsm.Member:
@@ -354,6 +356,8 @@ func (r *reader) decode(fields []byte) error {
 		record = firstRevision(d.Uint())
 	case kindCreation:
 		record = creation{d.String(fsm.MaxKeyBytes), d.Uint()}
+	case kindAuditFrom:
+		record = auditFrom(d.String(maxText))
 	case kindEncryptedSource:
 		record = encryptedSource{}
 	case kindWaiter:

@@ -193,6 +193,9 @@ func (w *writer) writeState(s *fsm.State) {
 	if !w.backup { // a restore ends all that was begun in a principal's name
 		w.writeCreations(s)
 	}
+	if !w.backup { // after a restore, the audits start over
+		w.writeAuditFrom(s)
+	}
 }
 
 func (w *writer) writeRequests(k kind, records iter.Seq[*fsm.Record]) {
