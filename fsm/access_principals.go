@@ -210,7 +210,7 @@ func (d *draft) mayLock(w *Waiter) bool {
 			return false
 		}
 	}
-	return d.s.Allows(who, RightLock, w.Resource)
+	return d.s.Allows(who, RightLock, w.Resource) && d.checkReportOwner(w.Principal, w.Resource) == nil
 }
 
 // keepsTokens reports whether the tokens and leases of a principal count. Those of a person outlast their

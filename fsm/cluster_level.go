@@ -49,7 +49,8 @@ const (
 	// A backup says whether its cluster was encrypted (snapshot.WriteMarkedBackup).
 	Level7 = 7
 
-	// Level8 has the rules of release 0.13.0.
+	// Level8 lets no leased value replace a lasting one under a Require (key_lasting.go). A report belongs to
+	// its principal (key_reports.go). The sum covers the contents of the store (cluster_contents.go).
 	Level8 = 8
 )
 

@@ -119,7 +119,20 @@ func (w *logWriter) firstSteps(number int) {
 		w.fill()
 	case 4, 5:
 		w.resends()
+	case 6:
+		w.owners()
 	}
+}
+
+// owners tries to replace a report of another principal, and to let a lasting value expire.
+func (w *logWriter) owners() {
+	w.do("report", putWithTTL(drawnReport, "a", "report"))
+	w.doAs("ann", "forged", putWithTTL(drawnReport, "b", "forged"))
+	w.doAs("ann", "deleted", &fsm.Delete{Key: drawnReport})
+	w.do("result", &fsm.Put{Key: "result"})
+	w.do("required", &fsm.Require{Resource: "result"})
+	w.do("expiring", putWithTTL("result", "a", "expiring"))
+	w.do("leased", &fsm.Acquire{Resource: "result", Holder: "A", LeaseID: "leased", TTLMs: 2_000, Put: &fsm.Put{Key: "result"}})
 }
 
 // queue lets several principals wait for locks that overlap. Some reach a limit or lose their rights.

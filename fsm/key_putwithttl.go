@@ -8,7 +8,8 @@ import (
 
 // From Level3 on, an acquire with Replace is a put with a TTL. It acts like a lock that is taken, used and
 // given up in one step. So it needs no token even on a fenced key, and no waiter is in its way. But it is
-// refused under a lock that is held, and it shuts out the holders whose leases have lapsed.
+// refused under a lock that is held, and it shuts out the holders whose leases have lapsed. From Level8 on,
+// it replaces no lasting value under a Require (checkMayExpire).
 
 // putWithTTL decides on a new request.
 func (op *Acquire) putWithTTL(b *Batch) Decision {
@@ -30,6 +31,9 @@ func (op *Acquire) putWithTTL(b *Batch) Decision {
 	}
 	if refreshes {
 		return b.refresh(old, l, lock != nil)
+	}
+	if refusal := b.checkMayExpire(l.Key); refusal != nil {
+		return *refusal
 	}
 	a := Attributes{ContentType: op.Put.ContentType, Holder: op.Holder, Reason: b.cmd.Request.Reason}
 	a.Author, a.Person = b.s.AuthorOf(b.caller.Name, Need{RightWrite, l.Key})

@@ -5,7 +5,10 @@ import "strings"
 // Consumers and pipelines keep their keys and locks under rollouts/, because the lock of a tree must not
 // hold them up. These names belong to their tree all the same: RightRollout on it gives access to them.
 
-const rolloutsPrefix = "rollouts/"
+const (
+	rolloutsPrefix  = "rollouts/"
+	consumersFolder = "@consumers/"
+)
 
 // rolloutRole says what a name under rollouts/ is for.
 type rolloutRole uint8
@@ -36,7 +39,7 @@ func parseRolloutName(name string) (rolloutName, bool) {
 	case strings.HasPrefix(base, "@"):
 		return rolloutName{rolePipeline, folder, folder}, true
 	case base == "" || parent == "":
-	case strings.HasSuffix(parent, "@consumers/"): // a program may follow a prefix without a slash
+	case strings.HasSuffix(parent, consumersFolder): // a program may follow a prefix without a slash
 		return rolloutName{roleReport, above, folder}, true
 	case strings.HasPrefix(parent, "@"):
 		return rolloutName{rolePipeline, above, folder}, true

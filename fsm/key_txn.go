@@ -176,6 +176,9 @@ func (op *Txn) apply(b *Batch) Decision {
 	if record != nil {
 		return b.replayWrite(record, owners...)
 	}
+	if refusal := op.checkReportOwners(b); refusal != nil {
+		return *refusal
+	}
 	if refusal := b.checkNumbersLeft(); refusal != nil {
 		return *refusal
 	}

@@ -29,6 +29,9 @@ func (b *Batch) write(op Op) Decision {
 	if last != nil {
 		return last.replay(op.Kind())
 	}
+	if refusal := b.checkReportOwner(b.caller.Name, key); refusal != nil {
+		return *refusal
+	}
 	if refusal := b.checkNumbersLeft(); refusal != nil {
 		return *refusal
 	}

@@ -171,6 +171,9 @@ func (op *Acquire) apply(b *Batch) Decision {
 	if record != nil { // it had the lock, and its lease has ended
 		return *b.refuseEndedLease(b.s.Fence(op.Resource), record)
 	}
+	if refusal := b.checkReportOwner(b.caller.Name, op.Resource); refusal != nil {
+		return *refusal
+	}
 	if op.Replace && b.s.level >= Level3 {
 		return op.putWithTTL(b)
 	}
@@ -201,7 +204,7 @@ func (op *Acquire) grant(b *Batch, resource string) Decision {
 	if refusal := op.checkContinuity(b, f); refusal != nil {
 		return *refusal
 	}
-	if refusal := b.checkLeaseKey(key, w, resource); refusal != nil {
+	if refusal := b.checkLeaseValue(key, w, resource); refusal != nil {
 		return *refusal
 	}
 	if refusal := b.checkLockLimits(w); refusal != nil {
@@ -217,6 +220,9 @@ func (op *Acquire) grant(b *Batch, resource string) Decision {
 		if refusal := b.checkCondition(op.Put); refusal != nil {
 			return b.recordRefusal(refusal)
 		}
+	}
+	if refusal := b.checkReplacedValue(key, w, resource); refusal != nil { // a failed condition is the better reason
+		return *refusal
 	}
 	if f != nil && f.Lock != nil { // op replaces it
 		b.s.removeLeaseKey(b.s.acquireOf(f))

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"iter"
 	"strings"
 )
@@ -96,6 +97,20 @@ func (op *Acquire) validateKey() error {
 
 // checkLeaseKey refuses a grant of resource to w if it may not write k, which may be nil.
 func (d *draft) checkLeaseKey(k *LeaseKey, w *Waiter, resource string) *Decision {
+	return cmp.Or(d.checkLeaseValue(k, w, resource), d.checkReplacedValue(k, w, resource))
+}
+
+// checkReplacedValue is the part of checkLeaseKey that is about the value that the key has now.
+func (d *draft) checkReplacedValue(k *LeaseKey, w *Waiter, resource string) *Decision {
+	if k == nil {
+		return nil
+	}
+	key := k.putUnder(resource).Key
+	return cmp.Or(d.checkReportOwner(w.Principal, key), d.checkMayExpire(key))
+}
+
+// checkLeaseValue is the part of checkLeaseKey that is about the new value.
+func (d *draft) checkLeaseValue(k *LeaseKey, w *Waiter, resource string) *Decision {
 	if k == nil {
 		return nil
 	}

@@ -175,11 +175,35 @@ func (m *model) leaseOwnerRule(f *fsm.Fence) *fsm.Decision {
 	return &d
 }
 
+// reportRule refuses a principal that would write or lock the running report of another one.
+func (m *model) reportRule(principal, key string) *fsm.Decision {
+	l := m.lifetimes[key]
+	if m.header.Level < fsm.Level8 || l == nil || !reportName.MatchString(key) {
+		return nil
+	}
+	owner, caller := m.principals[l.Principal], m.Principal(principal)
+	ownerCounts := isPerson(l.Principal) || owner != nil && !owner.Disabled
+	switch {
+	case !m.header.AccessControl, !ownerCounts:
+		return nil
+	case principal == l.Principal, slices.Contains(l.Delegates, principal):
+		return nil
+	case caller != nil && grantsAllow(caller, fsm.RightAdmin, key):
+		return nil
+	}
+	d := m.refuse(fsm.Forbidden)
+	d.Key, d.Right = key, fsm.RightAdmin
+	return &d
+}
+
 // mayLock reports whether w may still get its lock.
 func (m *model) mayLock(w *fsm.Waiter) bool {
 	who := fsm.Who{Principal: w.Principal, Credential: w.Credential, Issued: w.Issued, At: m.wallMs}
 	if m.header.Level >= 2 {
 		who.At -= 10_000 // to come back with a new credential
+	}
+	if m.reportRule(w.Principal, w.Resource) != nil {
+		return false
 	}
 	mayWrite := true
 	if name := nameOf(w.Resource, w.RequestID); m.leaseKeys[name] != nil {

@@ -1,6 +1,7 @@
 package fsm_test
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -97,6 +98,19 @@ func keyUnder(key *fsm.LeaseKey, resource string) string {
 
 // valueRule refuses a value that the store would not write. key may be nil.
 func (m *model) valueRule(key *fsm.LeaseKey, w *fsm.Waiter, resource string) *fsm.Decision {
+	return cmp.Or(m.newValueRule(key, w, resource), m.oldValueRule(key, w, resource))
+}
+
+// oldValueRule refuses the key of a lease because of the value that it would replace.
+func (m *model) oldValueRule(key *fsm.LeaseKey, w *fsm.Waiter, resource string) *fsm.Decision {
+	if key == nil {
+		return nil
+	}
+	return cmp.Or(m.reportRule(w.Principal, keyUnder(key, resource)), m.lastingRule(keyUnder(key, resource)))
+}
+
+// newValueRule refuses the key of a lease because of a schema or a limit.
+func (m *model) newValueRule(key *fsm.LeaseKey, w *fsm.Waiter, resource string) *fsm.Decision {
 	var d fsm.Decision
 	switch {
 	case key == nil:

@@ -61,6 +61,8 @@ func (m *model) putWithTTL(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 func (m *model) ttlValueRule(c *fsm.Command, w change, p tokenOwner, l *fsm.Lifetime) *fsm.Decision {
 	more := l.Size()
 	switch old := m.lifetimes[w.key]; {
+	case m.lastingRule(w.key) != nil:
+		return m.lastingRule(w.key)
 	case w.put.Schema != m.schema(w.key):
 		return new(m.refuse(fsm.SchemaChanged))
 	case int64(len(w.put.Value)) > m.header.Settings.MaxValue:
@@ -71,6 +73,23 @@ func (m *model) ttlValueRule(c *fsm.Command, w change, p tokenOwner, l *fsm.Life
 		return m.lockQuotaRule(w.key)
 	}
 	return m.growthRule(c, more, []change{w}, []tokenOwner{p})
+}
+
+// lastingRule refuses a value that expires in place of one that doesn't, if the key always needs a token.
+func (m *model) lastingRule(key string) *fsm.Decision {
+	e := m.entries[key]
+	isLasting := e != nil && !e.Now.Deleted && !e.Now.Leased
+	if m.header.Level < fsm.Level8 || !isLasting {
+		return nil
+	}
+	for resource := range m.marks {
+		if covers(resource, key) {
+			d := m.refuse(fsm.TokenRequired)
+			d.Key = key
+			return &d
+		}
+	}
+	return nil
 }
 
 // issueForTTL issues the token of l. It shuts out all lapsed holders that could have written the key.

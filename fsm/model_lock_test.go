@@ -254,6 +254,9 @@ func (m *model) acquire(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 	if m.mayBeForgotten(c) {
 		return m.expired()
 	}
+	if refusal := m.reportRule(m.caller, op.Resource); refusal != nil {
+		return *refusal
+	}
 	if op.Replace && m.header.Level >= fsm.Level3 {
 		return m.putWithTTL(c, op)
 	}
@@ -311,13 +314,16 @@ func (m *model) acquire(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 		}
 	}
 	limits := m.lockLimits(&fsm.Waiter{Resource: resource, Principal: w.Principal}, size, key != nil, m.lockQuotaRule(resource, resource))
-	if refusal := cmp.Or(m.valueRule(key, w, resource), limits); refusal != nil {
+	if refusal := cmp.Or(m.newValueRule(key, w, resource), limits); refusal != nil {
 		return *refusal
 	}
 	if key != nil {
 		if code, current := m.conditionRule(key.Key, op.Put.If, false); code != "" {
 			return m.refuseCondition(c, code, current, key.Key, 0)
 		}
+	}
+	if refusal := m.oldValueRule(key, w, resource); refusal != nil {
+		return *refusal
 	}
 	if f := m.fences[resource]; replaces {
 		delete(m.leaseKeys, nameOf(resource, f.Lock.RequestID))

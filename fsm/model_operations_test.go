@@ -101,7 +101,7 @@ func defineLocks() {
 			{Resource: "a/", Holder: "h", LeaseID: "l", TTLMs: 1000, Slots: 2},
 			{Resource: "a", Holder: "h", LeaseID: "l", TTLMs: 1000, Replace: true, Put: &fsm.Put{Key: "a", Value: []byte("v"), Schema: 7}},
 		},
-		draws: []draw{drawTTL, drawTTL, drawTTL, drawLifetime, drawLifetime, drawLifetime, drawStandby, drawSlots},
+		draws: []draw{drawTTL, drawTTL, drawTTL, drawLifetime, drawLifetime, drawLifetime, drawStandby, drawSlots, drawLasting, drawReport},
 		scope: func(op *fsm.Acquire) string { return op.Resource },
 		needs: func(op *fsm.Acquire, _ fsm.Request) []fsm.Need {
 			all := []fsm.Need{{Right: fsm.RightLock, Key: op.Resource}}

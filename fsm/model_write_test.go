@@ -205,6 +205,9 @@ func (m *model) write(c *fsm.Command, w change) fsm.Decision {
 	if d, decided := m.sequenceRule(c, w, p); decided {
 		return d
 	}
+	if refusal := m.reportRule(m.caller, w.key); refusal != nil {
+		return m.withTokens(w, *refusal)
+	}
 	if m.numbersUsedUp() {
 		return m.refuseLimit(fsm.MaxNumber)
 	}
@@ -411,7 +414,7 @@ func (m *model) sequenceRule(c *fsm.Command, w change, p tokenOwner) (fsm.Decisi
 	return m.withTokens(w, d), true
 }
 
-// conditionRule is rule 5 of a write. It returns the code of the refusal, and the key's revision.
+// conditionRule is rule 6 of a write. It returns the code of the refusal, and the key's revision.
 func (m *model) conditionRule(key string, want fsm.Condition, deletes bool) (fsm.Code, uint64) {
 	var current uint64
 	if e := m.entries[key]; e != nil && !e.Now.Deleted {
@@ -559,7 +562,14 @@ func (m *model) txn(c *fsm.Command, op *fsm.Txn) fsm.Decision {
 		return m.replay(record, passes...)
 	case m.mayBeForgotten(c):
 		return m.expired()
-	case m.numbersUsedUp():
+	}
+	for i, one := range op.Ops {
+		if refusal := m.reportRule(m.caller, scopeOf(one)); refusal != nil && one.Kind() != fsm.KindCheck {
+			refusal.FailedOp = int64(i)
+			return *refusal
+		}
+	}
+	if m.numbersUsedUp() {
 		return m.refuseLimit(fsm.MaxNumber)
 	}
 	if refusal := m.unchangedRule(c, op); refusal != nil {

@@ -70,6 +70,38 @@ func drawLifetime(a *author, s *fsm.State, id string, c *choices) (ops []fsm.Op)
 	return ops
 }
 
+// drawLasting tries to give a TTL to a key that always needs a token, and that usually has a lasting value.
+func drawLasting(a *author, s *fsm.State, id string, c *choices) []fsm.Op {
+	key := pick(c, "app/y", "other")
+	put := &fsm.Put{Key: key, Value: []byte("o"), Schema: a.schema(s, key, c)}
+	withTTL := putWithTTL(key, "t", id)
+	withTTL.Put.Schema = put.Schema
+	withKey := &fsm.Acquire{Resource: key, Holder: "B", LeaseID: id, Node: "n1", TTLMs: 2_000, WaitMs: pick(c, int64(0), 3_000), Put: put}
+	return []fsm.Op{put, &fsm.Require{Resource: key}, pick(c, withTTL, withKey)}
+}
+
+// drawnReport belongs to a tree without a quota, because the model charges none for reports.
+const drawnReport = "rollouts/web/@consumers/a"
+
+// drawReport writes a report, and then changes it in several ways. Their callers often differ.
+func drawReport(_ *author, _ *fsm.State, id string, c *choices) []fsm.Op {
+	const key = drawnReport
+	ops := []fsm.Op{putWithTTL(key, "a", id)}
+	put := &fsm.Put{Key: key, Value: []byte("p")}
+	for i := range 2 + c.of(4) {
+		lease := fmt.Sprint(id, "-", i)
+		ops = append(ops, pick[fsm.Op](c,
+			putWithTTL(key, "b", lease),
+			put,
+			&fsm.Delete{Key: key},
+			&fsm.Txn{Resource: key, Ops: []fsm.Op{&fsm.Check{Key: "other", If: fsm.Condition{Absent: true}}, put}},
+			&fsm.Acquire{Resource: key, Holder: "B", LeaseID: lease, TTLMs: 1_000},
+			&fsm.Acquire{Resource: "rollouts/", Holder: "B", LeaseID: lease, TTLMs: 1_000, Put: put},
+		))
+	}
+	return ops
+}
+
 // drawStandby lets a waiter with a key get its lock, and usually confirm that. Its value may be refused by then.
 func drawStandby(a *author, s *fsm.State, id string, c *choices) []fsm.Op {
 	resource, next := pick(c, "app/db/", "app/db/x"), id+"-next"

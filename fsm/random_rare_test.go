@@ -6,6 +6,7 @@ import (
 	"crypto/sha512"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/snapshot"
@@ -73,6 +74,9 @@ func rareRequest(s *fsm.State, op fsm.Op, c *choices) (r fsm.Request) {
 	case !s.AccessControl() && op.Kind() == fsm.KindChangeAccess:
 		r.Credential = fsm.SocketCredential
 	case !s.AccessControl():
+	case strings.HasPrefix(fsm.Scope(op), "rollouts/"): // ann may write there, but is no administrator
+		r.Author = pick(c, "ann", "root")
+		r.Credential = "of-" + r.Author
 	case c.of(8) == 7:
 		setCaller(&r, op, c.of(256))
 	case c.of(8) == 7:

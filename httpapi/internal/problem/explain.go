@@ -50,6 +50,10 @@ func refusalReason(d *fsm.Decision, sizes fsm.Sizes) string {
 	case fsm.StaleOwner:
 		return fmt.Sprintf("token %d is stale on %q: %s", d.Token, subject, staleReason(d))
 	case fsm.TokenRequired:
+		if d.Op == fsm.KindAcquire {
+			return fmt.Sprintf("%q requires a token, so a value that expires can't replace its lasting one. "+
+				"Use another key, or first delete this one under its lock", subject)
+		}
 		return fmt.Sprintf("%q needs a token. Lock %s, and write with the token of the lock", subject, wire.LocksFor(subject))
 	case fsm.TokenNotIssued:
 		return notIssuedReason(d, subject)
@@ -60,6 +64,10 @@ func refusalReason(d *fsm.Decision, sizes fsm.Sizes) string {
 	case fsm.Forbidden:
 		if d.Right == 0 {
 			return ""
+		}
+		if isReportOfAnother(d) {
+			return fmt.Sprintf("the report %q belongs to another principal until it ends. "+
+				"Use another ID, wait until it expires, or have an administrator of its tree delete it", subject)
 		}
 		return ForbiddenReason(fsm.Need{Right: d.Right, Key: d.Key})
 	case fsm.RevisionMismatch:
@@ -114,6 +122,16 @@ func refusalReason(d *fsm.Decision, sizes fsm.Sizes) string {
 		return fmt.Sprintf("the limit %q of %d is reached", d.Limit, d.Bound)
 	}
 	return ""
+}
+
+// isReportOfAnother takes a refusal for a missing right. Writes and locks ask for an administrator only if they
+// meet the report of another principal.
+func isReportOfAnother(d *fsm.Decision) bool {
+	switch d.Op {
+	case fsm.KindPut, fsm.KindDelete, fsm.KindTxn, fsm.KindAcquire:
+		return d.Right == fsm.RightAdmin
+	}
+	return false
 }
 
 // RolloutReason says that a rollout holds a lock, whose it is, and why.

@@ -69,7 +69,8 @@ func putWithTTL(a *cli.App, cmd *cobra.Command, p *typedPut, ifAbsent bool, ttl 
 }
 
 // checkMayExpire refuses to give a TTL to a setting, because documents leave out keys that expire. It also keeps a
-// lasting value that only a holder may change. A caller who may not read the key passes.
+// lasting value that only a holder may change, which a cluster below level 8 doesn't. A caller who may not read
+// the key passes.
 func checkMayExpire(ctx context.Context, a *cli.App, c *cli.Caller, key string) error {
 	e, err := describeIfAllowed(ctx, c, key)
 	if problem, ok := errors.AsType[*client.Problem](err); ok && problem.Status < http.StatusTooManyRequests {
