@@ -20,9 +20,9 @@ type earlierValues struct {
 	isPassword bool
 	mayWrite   bool
 
-	comparison comparison          // whether all results so far are certain
-	read       map[uint64][]byte   // by version
-	matching   map[string][]uint64 // the versions with each password
+	isLeftToApply bool                // it has skipped a password, because the caller may only review
+	read          map[uint64][]byte   // by version
+	matching      map[string][]uint64 // the versions with each password
 }
 
 // has reports whether a version has a value. nil stands for a delete. In doubt it returns false.
@@ -48,16 +48,13 @@ func (e *earlierValues) has(ctx context.Context, v wire.ValueMeta, value *tree.V
 
 func (e *earlierValues) findPassword(ctx context.Context, password []byte) ([]uint64, error) {
 	if !e.mayWrite {
-		e.comparison = leftToApply
+		e.isLeftToApply = true
+		return nil, nil
 	}
-	if versions, isKnown := e.matching[string(password)]; isKnown || e.comparison != compared {
+	if versions, isKnown := e.matching[string(password)]; isKnown {
 		return versions, nil
 	}
 	versions, err := cli.FindVersions(ctx, e.client, e.key, password)
-	if client.CodeOf(err) == wire.CodeInvalidRequest { // a node of 0.11.0 doesn't know the field
-		e.comparison = impossible
-		return nil, nil
-	}
 	if e.matching == nil {
 		e.matching = map[string][]uint64{}
 	}

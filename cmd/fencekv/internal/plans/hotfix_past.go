@@ -200,7 +200,7 @@ func (r pastReader) examine(ctx context.Context, c tree.Change, past *keyPast, p
 			break
 		}
 	}
-	past.comparison = values.comparison
+	past.isLeftToApply = values.isLeftToApply
 	return nil
 }
 

@@ -40,17 +40,9 @@ type keyPast struct {
 	deletes    bool // the plan deletes the key
 	isAbsent   bool // now
 
-	comparison comparison
+	// isLeftToApply says that keyWrite.isPlanned and isCurrent are unknown, because the caller may not compare passwords.
+	isLeftToApply bool
 }
-
-// comparison says whether keyWrite.isPlanned and isCurrent are known. Only those of a password may not be.
-type comparison int
-
-const (
-	compared    comparison = iota
-	leftToApply            // the caller may only review
-	impossible             // the node is too old
-)
 
 // keyWrite is one version of a key.
 type keyWrite struct {
@@ -103,9 +95,9 @@ func judgeHotfix(k keyPast, prefix prefixPast) (verdict, keyWrite) {
 	switch {
 	case returns:
 		return revertsHotfix, last
-	case setsPassword && (!k.isComplete || k.comparison == impossible):
+	case setsPassword && !k.isComplete:
 		return mayRevertPassword, last
-	case k.comparison == leftToApply:
+	case k.isLeftToApply:
 		return changesPassword, last
 	case !hasDeployment && !k.isComplete:
 		return lacksHistory, last
