@@ -22,15 +22,15 @@ func RollbackReason(to uint64, why string) string {
 // HasRollbackReason reports whether a reason is one that RollbackReason returns.
 func HasRollbackReason(reason string) bool { return strings.HasPrefix(reason, rollbackReason) }
 
-// HasTreeRollbackReason is like HasRollbackReason, and also knows those of RevertReason.
-func HasTreeRollbackReason(reason string) bool {
+// hasTreeRollbackReason is like HasRollbackReason, and also knows those of RevertReason.
+func hasTreeRollbackReason(reason string) bool {
 	return HasRollbackReason(reason) || strings.HasPrefix(reason, revertReason)
 }
 
 // IsRollback reports whether the rollback of a tree has written v. A value from before level 3 has no
 // other sign of that than its reason.
 func IsRollback(v *fsm.Value) bool {
-	return v.Origin == fsm.OriginRollback || v.Origin == fsm.OriginUnknown && HasTreeRollbackReason(v.Reason)
+	return v.Origin == fsm.OriginRollback || v.Origin == fsm.OriginUnknown && hasTreeRollbackReason(v.Reason)
 }
 
 // KeyRollbackReason begins the reason with which the command line brings back a version of one key.

@@ -102,6 +102,8 @@ func (r *rollback) serve(w http.ResponseWriter, state *fsm.State, read wire.Read
 	switch {
 	case r.dryRun:
 		return r.sendPlan(w, state, plan, read)
+	case plan.repeat != nil && r.since > plan.to: // otherwise the caller's own condition fails
+		return plan.repeat
 	case plan.isInParts():
 		return r.commitParts(w, state, plan)
 	}
@@ -150,6 +152,9 @@ func (r *rollback) intent() string {
 
 // findRefusals returns the refusals of the first part that has any.
 func (r *rollback) findRefusals(state *fsm.State, plan *rollbackPlan) ([]*problem.Problem, error) {
+	if plan.repeat != nil {
+		return []*problem.Problem{plan.repeat}, nil
+	}
 	trial := &fsm.Trial{ExtraBytes: max(len(r.request.ID), len(r.partID(state.Revision())))}
 	for _, part := range plan.parts {
 		if refusals, err := r.h.findRefusals(r.c, state, r.request, r.txn(part), trial); err != nil || len(refusals) > 0 {

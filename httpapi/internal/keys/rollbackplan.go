@@ -21,6 +21,10 @@ type rollbackPlan struct {
 	parts   [][]history.KeyChange // at least one, which may be empty
 	divided string                // a tree with a schema that is in several parts
 	resumes bool                  // the tree's last change has the first parts
+
+	// repeat refuses a plan that would take a rollback back, although its caller has named no revision. A dry run
+	// still gets the plan, because it has the revision to name.
+	repeat *problem.Problem
 }
 
 // planRollback has the rules of a rollback. Without a revision, it undoes the last change.
@@ -41,6 +45,9 @@ func planRollback(state *fsm.State, prefix string, revision *uint64) (_ *rollbac
 	p.resumes = len(p.changes) > 0 && undo.Last != nil && undo.Last.PartOf == p.id()
 	if revision == nil {
 		err = p.checkUndo(undo)
+		if !p.resumes && p.takesBackRollback(undo) {
+			p.repeat = p.refuseRepeat(undo)
+		}
 	} else if p.to != undo.To && !p.resumes {
 		err = p.checkEmptying(state)
 	}
@@ -94,13 +101,26 @@ func (p *rollbackPlan) isInParts() bool { return len(p.parts) > 1 || p.resumes }
 func (p *rollbackPlan) checkUndo(undo history.Undo) error {
 	switch {
 	case undo.IsOfRollbackInParts() && !p.resumes:
-		return p.refuse(wire.CodeInvalidRequest, "the last change of %q is a rollback itself (%s). Nothing was changed. "+
-			"Name the revision that you want", p.prefix, undo.Last.Reason)
+		return p.refuseRepeat(undo)
 	case undo.Interleaved:
 		return p.refuse(wire.CodeInvalidRequest, "the last change of %q has several parts, and other changes lie between them. Nothing was changed. "+
 			"Roll back only the folder that it has changed, or name revision %d to undo them all", p.prefix, undo.To)
 	}
 	return nil
+}
+
+// takesBackRollback reports whether the last change is the rollback of a tree, or of one key.
+func (p *rollbackPlan) takesBackRollback(undo history.Undo) bool {
+	if undo.Last == nil {
+		return false
+	}
+	isOfKey := len(p.changes) == 1 && history.IsKeyRollback(undo.Last.Reason, undo.Last.Version)
+	return isOfKey || history.IsRollback(undo.Last)
+}
+
+func (p *rollbackPlan) refuseRepeat(undo history.Undo) *problem.Problem {
+	return p.refuse(wire.CodeInvalidRequest, "the last change of %q is a rollback itself (%s). Nothing was changed. "+
+		"Name the revision that you want", p.prefix, undo.Last.Reason)
 }
 
 // checkEmptying refuses a revision at which the tree had no keys. Any number that is too small is such a

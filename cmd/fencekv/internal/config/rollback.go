@@ -28,8 +28,8 @@ func RollbackCommand(a *cli.App) *cobra.Command {
 		Short: "Go back to an earlier value of a key, or state of a tree",
 		Long: `Write an earlier value of a key again. Name its version, such as v1, which
 fencekv history KEY lists. Without one, it rolls back the last write or delete.
-So a second rollback takes back the first. But after an undo, an abort or a
-rollback of the tree, you must name the version.
+After a rollback, an undo or an abort, the previous version is the bad one, so
+you must name the version.
 
 This is a new write with the same rules as put, so the history keeps both. It is
 refused if somebody else writes the key at the same time.
@@ -39,8 +39,8 @@ before its rollout had finished. At a terminal, you can then still stop it.
 
 With PREFIX/, all keys under it return to a revision that fencekv history lists.
 Keys that were added since are deleted. Without a revision, it rolls back the
-last change with all its parts, unless that was a rollback of the tree. It is
-one transaction if that fits. If a larger one is interrupted, run it again.
+last change with all its parts, unless that was a rollback itself. It is one
+transaction if that fits. If a larger one is interrupted, run it again.
 
 With --only, it rolls back just the changes of those revisions under PREFIX/,
 and keeps all others. It is refused if a later change has written one of their
@@ -85,6 +85,9 @@ value is no longer kept, or if the tree changes meanwhile.`,
 				return cli.AsRefusal(err)
 			}
 			wrote := rewindHistory(h, f.RequestID)
+			if wrote == 0 && version == "" && history.IsAnyRollback(h.Reason, h.Version) {
+				return refuseSecondRollback(a, h)
+			}
 			to, err := rollbackTarget(h, version)
 			switch {
 			case err != nil && wrote != 0:
@@ -93,9 +96,6 @@ value is no longer kept, or if the tree changes meanwhile.`,
 				return err
 			case wrote == 0 && version == "" && cmd.Flag("request-base").Changed && h.Revision > f.RequestBase:
 				return fmt.Errorf("%s was written after the first try, so this would undo another write\nCheck fencekv history, and name the version that you want", term.Printable(key))
-			}
-			if wrote == 0 && version == "" && history.HasTreeRollbackReason(h.Reason) {
-				return refuseAfterUndo(a, h, to)
 			}
 			e, err := c.Get(cmd.Context(), key, client.AsOf(to.Revision))
 			if err != nil {
@@ -139,13 +139,17 @@ value is no longer kept, or if the tree changes meanwhile.`,
 	return cmd
 }
 
-// refuseAfterUndo is for a key whose previous version somebody has taken back together with its tree.
-func refuseAfterUndo(a *cli.App, h *client.History, to wire.ValueMeta) error {
-	advice := "This brings back what it has replaced:\n  " + a.Flags.Suggest("rollback", h.Key, cli.VersionName(to.Version))
-	if len(plans.FailedValuesOfVersion(h, to)) > 0 {
-		advice = fmt.Sprintf("The rollout of %s did not succeed.", cli.VersionName(to.Version))
+// refuseSecondRollback is for a key whose previous version somebody has taken back, alone or with its tree.
+func refuseSecondRollback(a *cli.App, h *client.History) error {
+	var advice string
+	switch to, err := rollbackTarget(h, ""); {
+	case err != nil: // it has replaced no value that is kept
+	case len(plans.FailedValuesOfVersion(h, to)) > 0:
+		advice = fmt.Sprintf("\nThe rollout of %s did not succeed.", cli.VersionName(to.Version))
+	default:
+		advice = "\nThis brings back what it has replaced:\n  " + a.Flags.Suggest("rollback", h.Key, cli.VersionName(to.Version))
 	}
-	return fmt.Errorf("the last change of %s is a rollback itself\nNothing was changed. Name a version that this lists: %s\n%s",
+	return fmt.Errorf("the last change of %s is a rollback itself\nNothing was changed. Name a version that this lists: %s%s",
 		term.Printable(h.Key), a.Flags.Suggest("history", h.Key), advice)
 }
 

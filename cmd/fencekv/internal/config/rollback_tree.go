@@ -14,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -181,7 +182,8 @@ func (r *treeRollback) checkTarget(ctx context.Context, plan *client.RollbackPla
 		return err
 	}
 	last := newest.Changes[0]
-	if last.Rollback {
+	isOfKey := len(last.Keys) == 1 && history.IsKeyRollback(last.Reason, last.Keys[0].Version)
+	if last.Rollback || isOfKey {
 		return fmt.Errorf("the last change of %s is a rollback itself\nNothing was changed. %s", r.prefix, r.adviseAfterRollback(plan))
 	}
 	cli.Notef(r.app, "%s\n", term.Printable(fmt.Sprintf("This undoes the change by %s at %s%s", last.Person.As(last.Author), last.At, term.Mark(last.Reason != "", ": "+last.Reason))))

@@ -3,19 +3,15 @@ package plans
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/internal/text/shell"
 )
-
-// rollbackReason matches what the node, the command line and the console put before the reason of a rollback. A
-// key's history has no other sign of one.
-var rollbackReason = regexp.MustCompile(`^rollback (to v|to revision |of revision )(\d+)( and \d+ more)?(:|$)`)
 
 // isRolledBack reports whether somebody has taken back the write that the plan repeats, with a rollback or by hand.
 func (k keyPast) isRolledBack(prefix prefixPast) bool {
@@ -42,26 +38,22 @@ func (k keyPast) isRolledBack(prefix prefixPast) bool {
 
 // rollsBack reports whether w is a rollback that takes an earlier write back, and not only a hotfix after it.
 func (w keyWrite) rollsBack(earlier keyWrite) bool {
-	found := rollbackReason.FindStringSubmatch(w.Reason)
-	if found == nil {
-		return false
-	}
-	number, err := strconv.ParseUint(found[2], 10, 64)
+	kind, number := history.ParseReason(w.Reason)
 	switch {
-	case err != nil:
+	case kind == history.NoRollback:
 		return false
 	case w.Version == earlier.Version+1: // whatever the number, because a change in parts has several revisions
 		return true
-	case found[1] == "to v":
+	case kind == history.ToVersion:
 		return number < earlier.Version
-	case found[1] == "to revision ":
+	case kind == history.ToRevision:
 		return number < earlier.Revision
 	}
 	return number <= earlier.Revision
 }
 
 // refuseHotfixes returns the error that names the hotfixes, and the ways on.
-func (p *Plan) refuseHotfixes(a *cli.App, refused []*hotfix) error {
+func (p *Plan) refuseHotfixes(a *cli.App, f *Flags, refused []*hotfix) error {
 	what := "a hotfix"
 	if len(refused) > 1 {
 		what = fmt.Sprintf("the hotfixes of %d keys", len(refused))
@@ -72,6 +64,7 @@ func (p *Plan) refuseHotfixes(a *cli.App, refused []*hotfix) error {
 	}
 	lines := []string{"this plan " + would + " revert " + what + ". Nothing was changed"}
 	var commands, flags, rollbackFlags []string
+	var patterns trees.Patterns
 	for _, h := range refused[:min(len(refused), namedHotfixes)] {
 		lines = append(lines, fmt.Sprintf("  %s: %s%s", term.Printable(h.key), h.byline(), h.remark()))
 		flag := "--" + ReplaceHotfixFlag + " " + term.Printable(shell.Word(h.key))
@@ -80,6 +73,7 @@ func (p *Plan) refuseHotfixes(a *cli.App, refused []*hotfix) error {
 			continue
 		}
 		flags = append(flags, flag)
+		patterns = append(patterns, asPattern.Replace(h.name))
 		if h.isPassword { // the old one may have leaked
 			continue
 		}
@@ -104,7 +98,26 @@ func (p *Plan) refuseHotfixes(a *cli.App, refused []*hotfix) error {
 	if flags != nil {
 		lines = append(lines, "To let the plan replace it, "+pass+":", "  "+strings.Join(flags, " "))
 	}
+	if patterns != nil {
+		lines = append(lines, p.adviseExclude(f, patterns)...)
+	}
 	return errors.New(strings.Join(lines, "\n"))
+}
+
+// asPattern turns the name of a key into a pattern that matches only itself.
+var asPattern = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`)
+
+// adviseExclude names the lasting way for keys that belong to people, and not to the files.
+func (p *Plan) adviseExclude(f *Flags, patterns trees.Patterns) []string {
+	const question = "If people set a key by hand, as with a feature flag, "
+	wording := p.Want.Wording
+	switch {
+	case p.saved != nil: // it doesn't know whether it was made from a target
+		return []string{question + `make a new plan with it in the target's "exclude", or with:`, "  " + patterns.AsExclude()}
+	case f.Target != "":
+		return []string{question + "add it to " + wording.Name("exclude") + ":", "  " + wording.Patterns(patterns)}
+	}
+	return []string{question + "leave it alone with:", "  " + patterns.AsExclude()}
 }
 
 // remark ends the line of a hotfix that refuses a plan.

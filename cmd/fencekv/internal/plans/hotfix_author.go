@@ -129,10 +129,11 @@ func (a *authors) findOrigin(w keyWrite, k keyPast, prefix prefixPast, ownToken 
 	followsMark := prefix.firstMark != 0 && w.Revision > prefix.firstMark
 	isAnonymous := w.author() == author{principal: wire.Anonymous}
 	isUndo := w.isSignedUndo() || history.HasRollbackReason(w.Reason) && w.why() == rollouts.UndoReason
+	rollback, _ := history.ParseReason(w.Reason)
 	switch {
 	case isMarked(w.RequestID):
 	case isUndo && w.Version == k.writes[len(k.writes)-1].Version: // the store has forgotten the undone write
-	case w.Token == 0, w.Token == ownToken, w.Holder == consoleHolder, rollbackReason.MatchString(w.Reason):
+	case w.Token == 0, w.Token == ownToken, w.Holder == consoleHolder, rollback != history.NoRollback:
 		return byHand
 	case a.bulk[w.Token]:
 	case followsMark && (isAnonymous || w.author() != a.applier): // probably a put under fencekv lock

@@ -104,7 +104,7 @@ func (p *Plan) CheckHotfixes(ctx context.Context, a *cli.App, f *Flags) (err err
 		}
 	}
 	if len(refused) > 0 {
-		p.Refused = p.refuseHotfixes(a, refused)
+		p.Refused = p.refuseHotfixes(a, f, refused)
 	}
 	return nil
 }
