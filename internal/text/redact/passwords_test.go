@@ -20,7 +20,7 @@ func TestFindPasswords(t *testing.T) {
 		{"app/passwords/alice", "«x»"},
 		{"app/passwords/min_length", "8"},
 		{"app/api_keys/stripe", "«x»"},
-		{"app/headers", "Accept: text/plain\nAuthorization: «Bearer x»"},
+		{"app/headers", "Accept: text/plain\nAuthorization: Bearer «x»"},
 		{"app/cacheByPassport", "x"},
 		{"app/SECRET_KEY_BASE", "«x»"},
 		{"app/AWS_SECRET_ACCESS_KEY", "«x»"},

@@ -12,7 +12,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/text/document"
-	"github.com/fencekv/fencekv/internal/text/redact"
 )
 
 // Comparison has the differences between two stored trees.
@@ -93,14 +92,8 @@ func ShowVersions(ctx context.Context, a *cli.App, c *client.Client, from, to *t
 	shown := &Comparison{hidden: concealed{}, kinds: kindPair{from.Kinds, to.Kinds}}
 	shown.Changes = shown.kinds.compare(from.Values, to.Values)
 	for _, change := range shown.Changes {
-		for _, change.Key = range keys { // either name can make it a password
-			pair, isHidden := mask(marks).conceal([]tree.Change{change}, "")[change.Key]
-			if isHidden {
-				shown.hidden[keys[0]] = pair
-			}
-			if isHidden && (marks[change.Key] || redact.NamesPassword(change.Key)) {
-				break // all of it is hidden
-			}
+		if pair, isHidden := concealVersions(change, marks, keys); isHidden {
+			shown.hidden[keys[0]] = pair
 		}
 	}
 	d := &term.DiffText{Screen: a.ScreenOf(a.Stdout)}
@@ -108,6 +101,24 @@ func ShowVersions(ctx context.Context, a *cli.App, c *client.Client, from, to *t
 		shown.writeChange(d, change)
 	}
 	return shown.Changes, shown.print(a, d)
+}
+
+// concealVersions hides what either of the keys would hide.
+func concealVersions(change tree.Change, marks map[string]bool, keys []string) (_ shownPair, isHidden bool) {
+	change.Key = "" // so that the whole keys can serve as its prefixes
+	m := mask{}
+	var unmarked []string
+	for _, key := range keys {
+		isWriteOnly, isMarked := marks[key]
+		switch {
+		case isWriteOnly:
+			m.add(change.Key, true)
+		case !isMarked:
+			unmarked = append(unmarked, key)
+		}
+	}
+	pair, isHidden := m.conceal([]tree.Change{change}, unmarked...)[change.Key]
+	return pair, isHidden
 }
 
 func countKind(changes []tree.Change, kind tree.Kind) (n int) {

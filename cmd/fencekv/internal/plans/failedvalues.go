@@ -98,7 +98,7 @@ func (p *Plan) findFailedValues(ctx context.Context, keys []string) (found Faile
 		if c.Kind == tree.Delete {
 			want = nil
 		}
-		values := &earlierValues{client: p.client, key: key, isPassword: passwords.has(c.Key)}
+		values := &earlierValues{client: p.client, key: key, isPassword: passwords.hasPassword(c.Key)}
 		for _, version := range h.History {
 			failed := FailedValuesOfVersion(h, version)
 			if failed == nil {

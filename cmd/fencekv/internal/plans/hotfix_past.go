@@ -98,7 +98,7 @@ func (r pastReader) findDoubtful(newest *client.Changes) (doubtful []tree.Change
 	for _, change := range newest.Changes {
 		for _, k := range change.Keys {
 			isCleared, seen := cleared[k.Key]
-			setsPassword := !deleted[k.Key] && r.passwords.has(strings.TrimPrefix(k.Key, r.plan.Have.Prefix))
+			setsPassword := !deleted[k.Key] && r.passwords.hasPassword(strings.TrimPrefix(k.Key, r.plan.Have.Prefix))
 			if !seen || isCleared && setsPassword { // any rotation by hand counts, see judgeRotation
 				hasNoPast := k.Version == 1 && !deleted[k.Key] // that the plan could return to
 				isOrdinary := hasNoPast || authorOf(change.Author, change.Person) == r.authors.applier
@@ -151,7 +151,7 @@ func (r pastReader) readKey(ctx context.Context, c tree.Change) (keyPast, error)
 		return keyPast{}, err
 	}
 	past := pastOf(h)
-	past.isPassword, past.deletes, past.isAbsent = r.passwords.has(c.Key), c.Kind == tree.Delete, c.Kind == tree.Add
+	past.isPassword, past.deletes, past.isAbsent = r.passwords.hasPassword(c.Key), c.Kind == tree.Delete, c.Kind == tree.Add
 	return past, nil
 }
 

@@ -1,6 +1,7 @@
 package plans
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"slices"
@@ -41,7 +42,13 @@ func (m mask) add(key string, isWriteOnly bool) { m[key] = m[key] || isWriteOnly
 // concealed has what a diff shows in place of the values of those changes that have a password.
 type concealed map[string]shownPair
 
-type shownPair struct{ have, want []byte }
+type shownPair struct {
+	have, want []byte
+
+	// hasPassword says that the change concerns a password that a schema, a name or a syntax announces. Only then do
+	// the strict rules for hotfixes apply, because a mere look can deceive.
+	hasPassword bool
+}
 
 // conceal hides the values that are writeOnly, and the passwords in those without a mark. The keys are under each of
 // the prefixes. Not even the length of a password remains.
@@ -50,11 +57,11 @@ func (m mask) conceal(changes []tree.Change, prefixes ...string) concealed {
 	for _, c := range changes {
 		switch isWriteOnly, isMarked := m[c.Key]; {
 		case isWriteOnly:
-			shown[c.Key] = shownPair{[]byte("(old value hidden: writeOnly)"), []byte("(new value hidden: writeOnly)")}
+			shown[c.Key] = shownPair{[]byte("(old value hidden: writeOnly)"), []byte("(new value hidden: writeOnly)"), true}
 		case !isMarked:
 			old, next := findPasswords(c.Key, c.Have.Data, prefixes), findPasswords(c.Key, c.Want.Data, prefixes)
 			if old.spans != nil || next.spans != nil {
-				shown[c.Key] = shownPair{old.replace("old", next, "(hidden)"), next.replace("new", old, "(hidden)")}
+				shown[c.Key] = shownPair{old.replace("old", next, "(hidden)"), next.replace("new", old, "(hidden)"), next.changes(old)}
 			}
 		}
 	}
@@ -65,6 +72,8 @@ func (s concealed) has(key string) bool {
 	_, found := s[key]
 	return found
 }
+
+func (s concealed) hasPassword(key string) bool { return s[key].hasPassword }
 
 // hide returns c as a diff shows it.
 func (s concealed) hide(c tree.Change) tree.Change {
@@ -81,8 +90,30 @@ type passwords struct {
 }
 
 func findPasswords(name string, value []byte, prefixes []string) passwords {
-	secret := prefixes[max(0, slices.IndexFunc(prefixes, func(prefix string) bool { return redact.NamesPassword(prefix + name) }))]
-	return passwords{value, redact.FindPasswords(secret+name, value)}
+	keys := make([]string, len(prefixes))
+	for i, prefix := range prefixes {
+		keys[i] = prefix + name
+	}
+	return passwords{value, redact.FindPasswordsUnder(keys, value)}
+}
+
+// changes reports whether a change from old to p concerns an announced password. One that changes only the text
+// around them, such as the host of a URL, doesn't.
+func (p passwords) changes(old passwords) bool {
+	if bytes.Equal(p.value, old.value) { // only the content type changes
+		return p.announced() != nil
+	}
+	return !slices.Equal(p.announced(), old.announced())
+}
+
+// announced returns the passwords that are more than a look.
+func (p passwords) announced() (found []string) {
+	for _, span := range p.spans {
+		if !span.ByLook {
+			found = append(found, string(p.value[span.Start:span.End]))
+		}
+	}
+	return found
 }
 
 // replace returns the value without the passwords that the other side of its change lacks. side is old or new. The

@@ -1,0 +1,154 @@
+package redact
+
+import (
+	"bytes"
+	"strings"
+)
+
+// role is what the name of a key or setting says about its value. A higher role hides more.
+type role int
+
+const (
+	neutral    role = iota
+	public          // commit, client_id: even a random word is no credential
+	suggestive      // openai_key, webhook: even a UUID or a short random word is one
+	related         // client_secret_eu, reset_password: all but plain words is one
+	credential      // api_token: all text is one
+	password        // db_password: even a number is one
+)
+
+// maxName is how much of the end of a name counts.
+const maxName = 48
+
+// The patterns for names see them in lower case, with an underscore between their words.
+const (
+	passwordWords = `pass_?(?:word|wd|phrase)s?`
+	shortPassword = `(?:^|[^a-z]|db|api|require|store|key|bind|root|ssh)(?:pass|pwd|pw)`
+	// These kinds make a key a credential, unlike a sort key or a cache key.
+	keyWords    = `(?:api|access|secret|private|signing|encryption|master|license|account|auth|shared|webhook|hmac|jwt)[_/]?keys?`
+	secretWords = `secrets?|token|credentials?|` + keyWords
+	qualifiers  = `(?:[_/]?(?:\d+|old|new|next|previous|current|primary|secondary|prod|production|staging|dev|test|ro|rw|base|base64|b64|hash|value))*$`
+)
+
+var (
+	endsInPassword   = pattern(passwordWords + qualifiers)
+	endsInCredential = pattern(`(?:` + shortPassword + `|` + secretWords + `|authorization|app_?key|(?:basic_?|master)auth|(?:^|[_/])psk)` + qualifiers +
+		`|(?:passwords|api_?keys)/[^/]+$`)
+	// namesNoCredential has the names that only end like one: a directive of nginx, or the name of a Kubernetes Secret.
+	namesNoCredential = pattern(`(?:(?:proxy|cgi|wsgi|grpc|memcached|first|second|single|two|multi|render)_pass|(?:pull|existing)_?secrets?)` + qualifiers)
+	namesFeature      = pattern(`(?:^|[_/])(?:reset|forgot|change|require|allow|show|enable|use|is|has)_(?:password|token|credentials)$`)
+
+	// In db_password_replica, the last word only says whose password it is. In db_password_file, it describes one.
+	qualifiesPassword = pattern(`[^/]_(?:` + passwordWords + `|pass|pwd)_[^/]+$`)
+	qualifiesSecret   = pattern(`(?:^|[_/])(?:` + passwordWords + `|` + secretWords + `)_[^/]+$`)
+	describes         = pattern(`(?:pass[a-z]*|pwd|secret|token|credential|key)s?_(?:[^/]*_)?(?:file|path|dir|url|uri|endpoint|host|name|id|ref|arn|key|env|var|` +
+		`field|header|param|attribute|column|type|format|mode|method|policy|alg|algorithm|encoder|encoding|encryption|hasher|scheme|provider|source|` +
+		`store|backend|manager|command|cmd|regex|pattern|prefix|label|prompt|hint|text|message|subject|template|issuer|audience|scope|version|` +
+		`length|size|min|max|ttl|age|timeout|expiry|expiration|lifetime|days|seconds|cost|rounds|limit|count|attempts|through)s?(?:_|$)`)
+
+	namesPublic = pattern(`(?:^|[_/])(?:(?:id|uuid|guid|commit|sha|sha\d+|md5|h1|digest|checksum|hash|etag|fingerprint|thumbprint|integrity|revision|rev|` +
+		`version|tag|ref|image|release|build|name|arn|bucket|object|account|tenant|audience|zone|pubkey)s?|` +
+		`(?:public|pub|publishable|site|host|cache|partition|sort|routing|idempotency|kms|object|s3)_keys?)(?:/\d+)?$|` +
+		`(?:checksum|digest|fingerprint)s?/[^/]+$`)
+	namesSecretID   = pattern(`(?:secret|session)_?id$`)
+	suggestsASecret = pattern(`(?:^|[_/])(?:auth|sig|signature|salt|pepper|seed|dsn|cookie|session|sid|bearer|pat|licen[sc]e|ping)(?:[_/]|$)|` +
+		`(?:keys?|hooks?|secrets?|tokens?|credentials?|pass|password)(?:[_/]|$)`)
+)
+
+// roleOf judges the name of a key or a setting. Its end says the most, so password_file and max_tokens are no passwords.
+func roleOf(name string) role {
+	name = inSnakeCase(name[max(0, len(name)-maxName):])
+	switch {
+	case namesNoCredential().MatchString(name):
+		return neutral
+	case namesFeature().MatchString(name):
+		return related
+	case endsInPassword().MatchString(name):
+		return password
+	case endsInCredential().MatchString(name):
+		return credential
+	case namesSecretID().MatchString(name):
+		return suggestive
+	}
+	if !describes().MatchString(name) {
+		switch {
+		case qualifiesPassword().MatchString(name):
+			return credential
+		case qualifiesSecret().MatchString(name):
+			return related
+		}
+	}
+	switch {
+	case namesPublic().MatchString(name):
+		return public
+	case suggestsASecret().MatchString(name):
+		return suggestive
+	}
+	return neutral
+}
+
+// roles remembers the roles of the names in one value, because a large one repeats them.
+type roles map[string]role
+
+func (known roles) of(name []byte) role {
+	r, isKnown := known[string(name)]
+	if !isKnown {
+		r = roleOf(string(name))
+		known[string(name)] = r
+	}
+	return r
+}
+
+// inSnakeCase turns smtpPass, smtp.pass and SMTP-PASS into smtp_pass.
+func inSnakeCase(name string) string {
+	var snake []byte
+	for i, c := range []byte(name) {
+		switch {
+		case c == '-', c == '.', c == ' ':
+			c = '_'
+		case i > 0 && isUpper(c) && isLower(name[i-1]):
+			snake = append(snake, '_')
+		}
+		snake = append(snake, c)
+	}
+	return strings.ToLower(string(snake))
+}
+
+var (
+	isSwitch = pattern(`(?i)^(?:true|false|yes|no|on|off|null|none|enabled?|disabled?|required|optional|include|omit|same-origin|bearer|basic|x-oauth-basic|\[\]|\{\}|)$`)
+	// isLongInteger matches more digits than a count or a timeout has.
+	isLongInteger = pattern(`^\d{12,}$`)
+	isNumber      = pattern(`^-?\d[\d._]*$`)
+	// isDuration also knows the forms of ISO 8601 and "30 days".
+	isDuration = pattern(`^(?:(?:\d{1,8}(?:\.\d+)? ?(?:[nuµm]?s|[mhdwy]|(?:sec|second|min|minute|hour|day|week|month|year)s?))+|P(?:\d+[YMWD])*T?(?:\d+[DHMS])+)$`)
+	// isReference matches what says where a password is: a variable, a template, a path, a URL or a name in a vault.
+	isReference = pattern(`^(?:\$\{[\w.]+(?::?-|:?\?[^}]*)?\}|\$\(\w+\)|\$[A-Z]+(?:_[A-Z]+)+|\$?\{\{[^{}"']*\}\}|(?:~|\.\.?)?(?:/[a-z_.-]+(?:/[a-z\d_.-]*)*)|` +
+		`(?:https?|file)://\S+|arn:aws:\S+)$`)
+	// isAlgorithm matches names such as RS256 and argon2id, which aren't plain words.
+	isAlgorithm = pattern(`(?i)^(?:[ehpr]s|sha|aes|md|argon|pbkdf|base|utf|oauth|v)-?\d{1,3}[a-z]{0,2}$`)
+	isPlainText = pattern(`^\pL[\pL .,!?:_/-]*$`)
+)
+
+// maxSetting is the length of the longest value that can be an ordinary setting under the name of a password.
+const maxSetting = 512
+
+// hides reports whether a value is a credential as a whole under a name with this role.
+func (r role) hides(value []byte) bool {
+	if r < related {
+		return false
+	}
+	value = bytes.TrimSpace(value)
+	switch {
+	case len(value) > maxSetting:
+		return true
+	case isSwitch().Match(value), isReference().Match(value):
+		return false
+	case isNumber().Match(value):
+		return r == password || isLongInteger().Match(value)
+	case isDuration().Match(value):
+		return r == password && len(value) > len("720h") // 123456s may well be a password
+	case r == related:
+		return !isPlainText().Match(value) && !isAlgorithm().Match(value)
+	}
+	return true
+}
