@@ -64,7 +64,11 @@ func TestRollbackWarnsOfFailedRollouts(t *testing.T) {
 				c.namesNoFailedRollout("diff - app/", "a: two")
 				c.fencekv(fmt.Sprint("rollback app/a v", h.History[0].Version), "", 0, test.warning)
 				c.namesNoFailedRollout("rollback app/a v1", "")
-				c.fencekv("rollback app/ --yes", "", 0, test.warning) // to the copy that the first rollback wrote
+				c.fencekv("rollback app/ --yes", "", wire.ExitUsage, "is a rollback itself")
+				if h, err = c.store.Client().History(c.t.Context(), "app/a"); err != nil {
+					c.t.Fatal(err)
+				}
+				c.fencekv(fmt.Sprint("rollback app/ --yes ", h.History[0].Revision), "", 0, test.warning) // to the copy that the first rollback wrote
 			})
 		})
 	}
