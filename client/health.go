@@ -24,6 +24,8 @@ const (
 	maxCauseChanges       = 2
 
 	defaultHealthyWithin = time.Minute
+	// maxSlowStart stays well below the default timeout of a rollout. A longer wait for a pass was an outage.
+	maxSlowStart = 5 * time.Minute
 )
 
 // healthPhase is what the checks have shown about the values that a program has.
@@ -48,6 +50,10 @@ const (
 // healthState is the state machine. Call advance after each other method, and at the time that wakeAt returns.
 type healthState struct {
 	within time.Duration // how long the phase healthUnproven may last
+
+	allowsSlowStart bool          // only the Go client has this, see ReporterOptions.AllowSlowStart
+	acceptedAt      time.Time     // of the current values; zero once a check has passed with them
+	lastStart       time.Duration // from the latest acceptedAt to its first pass
 
 	phase   healthPhase
 	streak  int    // results in a row that speak against the phase
@@ -82,8 +88,12 @@ func (h *healthState) accept(now time.Time) {
 		return
 	}
 	h.enter(healthUnproven)
-	h.due, h.deadline = now.Add(healthDelay), now.Add(h.within)
-	h.failure = fmt.Sprintf("no result within %s", h.within)
+	within := h.within
+	if h.allowsSlowStart && h.lastStart <= maxSlowStart {
+		within = max(within, min(2*h.lastStart, maxSlowStart))
+	}
+	h.acceptedAt, h.due, h.deadline = now, now.Add(healthDelay), now.Add(within)
+	h.failure = fmt.Sprintf("no result within %s", within)
 }
 
 // stop ends the checks for good.
@@ -142,6 +152,10 @@ func (h *healthState) wakeAt() time.Time {
 func (h *healthState) count(failure string) {
 	h.closeCheck()
 	passed := failure == ""
+	if passed && !h.acceptedAt.IsZero() {
+		began := h.due.Add(-healthInterval) // this check
+		h.lastStart, h.acceptedAt = began.Sub(h.acceptedAt).Round(time.Second), time.Time{}
+	}
 	if h.phase != healthSick {
 		h.failure = failure
 	}

@@ -41,6 +41,9 @@ type ReporterOptions struct {
 	// HealthyWithin is how long Health may fail after a start or new values, before that is a refusal.
 	// Default: a minute.
 	HealthyWithin time.Duration
+	// AllowSlowStart raises HealthyWithin to twice the time that the previous values needed for their first
+	// pass, up to five minutes. It is for a program that starts again with each change.
+	AllowSlowStart bool
 }
 
 // Reporter tells the store whether your program works with its keys. `fencekv rollout status` shows

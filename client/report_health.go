@@ -40,7 +40,7 @@ func newHealthCheck(o ReporterOptions) *healthCheck {
 		logs.Warn("fencekv: HealthyWithin ends before the first health check begins, so every change counts as a sickness. "+
 			"Make it more than 1s", "prefixes", o.Prefixes, "healthyWithin", o.HealthyWithin)
 	}
-	return &healthCheck{healthState: healthState{within: o.HealthyWithin}}
+	return &healthCheck{healthState: healthState{within: o.HealthyWithin, allowsSlowStart: o.AllowSlowStart}}
 }
 
 // warnOfIdleCheck is for a Reporter that can't report.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/masking"
@@ -24,6 +25,9 @@ type healthFlags struct {
 	within time.Duration
 	check  func(context.Context) error // from PrepareHealthCheck; nil without a check
 
+	withinFlag      *pflag.Flag
+	allowsSlowStart bool // the user has set no time
+
 	failures atomic.Int64 // of the check, since its last pass
 }
 
@@ -31,11 +35,13 @@ func (h *healthFlags) define(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar((*string)(&h.target), "health", "", "with --watch, check this `URL` or command every 5s, and tell rollouts if it keeps failing")
 	cli.Protects(flags, "health", "rollouts would miss a program that runs but doesn't work")
-	flags.DurationVar(&h.within, "healthy-within", time.Minute, "time that --health has for its first pass after a start or a change")
+	flags.DurationVar(&h.within, "healthy-within", time.Minute, "time that --health has for its first pass after a start or a change; unless you set it, an instance that was slow gets twice its last time, up to 5m")
+	h.withinFlag = flags.Lookup("healthy-within")
 }
 
 func (h *healthFlags) complete(watch bool) error {
 	h.target = Check(h.target.trimmed())
+	h.allowsSlowStart = !h.withinFlag.Changed
 	switch {
 	case h.within <= time.Second:
 		return fmt.Errorf("--healthy-within %s must be more than 1s, which is when the first check begins", h.within)

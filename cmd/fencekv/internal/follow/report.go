@@ -17,7 +17,7 @@ func (f *ConsumerFlags) NewReporter(a *cli.App, c *cli.Caller, program string) *
 	f.name = cmp.Or(f.name, program+" "+cli.DefaultHolder(a))
 	f.reporter = c.NewReporter(client.ReporterOptions{
 		Prefixes: f.Prefix, Stages: true, Name: f.name,
-		Health: f.health.check, HealthyWithin: f.health.within,
+		Health: f.health.check, HealthyWithin: f.health.within, AllowSlowStart: f.health.allowsSlowStart,
 		OnError: func(err error) {
 			cli.Notef(a, "fencekv: rollouts don't see this instance, so they won't notice if it refuses a change or crashes. "+
 				"The cluster refuses its status report under %s%s: %v\n", wire.RolloutPrefix, f.Prefix.Top(), err)

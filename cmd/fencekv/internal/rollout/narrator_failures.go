@@ -3,6 +3,7 @@ package rollout
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,10 +21,20 @@ var (
 
 // announceFailure says why the rollout has failed, and what may help.
 func (n *narrator) announceFailure(t turn) {
+	if t.status != nil && slices.ContainsFunc(t.status.Consumers, mayStillBeStarting) {
+		cli.Notef(n.app, "A consumer has not passed its health check in time. If it only needs longer to start, "+
+			"raise --healthy-within of its exec or render, or that option of its client.\n")
+	}
 	n.printFailure("the rollout failed", n.describeFailure(t))
 	if advice := n.adviseEnds(t.step); advice != "" {
 		cli.Notef(n.app, "%s\n", advice)
 	}
+}
+
+// mayStillBeStarting reports whether a consumer is sick with the change, and no check has ever passed with it.
+func mayStillBeStarting(c wire.Consumer) bool {
+	hasChange := c.State == wire.ConsumerRefused && !c.Unrelated
+	return hasChange && c.Sick && c.Running < c.Revision
 }
 
 func (n *narrator) describeFailure(t turn) error {
