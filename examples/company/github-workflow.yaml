@@ -10,7 +10,7 @@
 #   change. A cancel that comes only as SIGKILL, as in a job with container:, stops no rollout.
 #   To stop one, on-call runs: fencekv rollout abort cfg/prod/
 # - --run stops the rerun of an old commit, unless that is from before you added the flag. Its number
-#   is the commit's time. Never commit --force-run, because a rerun of that commit would go backwards.
+#   is the commit's time. Never commit --force-run, because that commit's rerun would go backwards.
 # - trailers.sh lets a commit message ask for --replace-hotfix or --accept-file. It needs the history.
 # - Keep queue: max. Without it, a push cancels the run that waits, and that run's trailers are lost.
 #   Up to 100 runs then wait, so approve or reject each release.
