@@ -126,12 +126,16 @@ func parseEnvValue(from string, known envVariables) (value, left, problem string
 		return value, left, problem
 	}
 	var b strings.Builder
+	var hasBacktick bool
 	var hasEscape, hasBackslash bool // the latter begins no escape, and is part of the value
 	for i := 1; i < len(from); i++ {
 		switch c := from[i]; {
 		case c == '"':
 			left = from[i+1:]
 			return b.String(), skipLine(left), checkAfterQuote(left)
+		case c == '`' && !hasBacktick: // one alone is no command
+			hasBacktick = true
+			b.WriteByte(c)
 		case c == '`' || strings.HasPrefix(from[i:], "$("):
 			return "", "", "has a " + string(c) + " that begins a command in a shell: put a backslash before it"
 		case c == '$':

@@ -50,6 +50,7 @@ var samples = []struct {
 	}},
 	{"repeats.properties", "a=1\nb=x\na : \\u0031\n#---\nb=x\nlist=a,\\\n", texts{"a": "1", "b": "x", "list": "a,"}},
 	{"repeats.env", "A=1\nexport A='1'\n", texts{"A": "1"}},
+	{"backtick.env", "A=a`b\nB=\"a`b\"\n", texts{"A": "a`b", "B": "a`b"}},
 	{"repeats.json", `{"a": 1, "db": {"x": [{"k": 1, "k": 1}], "y": 2}, "a": 1, "db": {"y": 2, "x": [{"k": 1}]}}`, texts{
 		"a": "1", "db/x": `[{"k":1}]`, "db/y": "2",
 	}},

@@ -6,6 +6,7 @@ import (
 	"regexp"
 
 	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 )
 
 var (
@@ -79,7 +80,8 @@ func documentsOfProperties(text []byte) (numbers []int, count int) {
 func onlyDocument(name string, text []byte, document int) (only []byte, err error) {
 	numbers, count := documentsOfProperties(text)
 	if document > count {
-		return nil, fmt.Errorf("%s: has no document %d, only %d\nAs in Spring, a line #--- begins a document only if no comment is next to it", name, document, count)
+		advice := term.Mark(bytes.Contains(text, []byte("---")), "\nAs in Spring, a line #--- begins a document only if no comment is next to it")
+		return nil, fmt.Errorf("%s: has no document %d, only %d%s", name, document, count, advice)
 	}
 	for line := range bytes.Lines(text) {
 		if numbers[0] != document {
