@@ -7,6 +7,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io"
 	"io/fs"
 	"os"
@@ -35,15 +36,31 @@ var (
 	flagName = regexp.MustCompile("(?:^|[ (`])--([a-z][a-z-]*[a-z])")
 )
 
+// foreignFlags are the flags of other programs that our messages name outside of a command line.
+var foreignFlags = []string{"keys-only", "limit" /* etcdctl */, "input-type", "output-type" /* sops */, "no-defaults" /* mysql */, "fail" /* curl */}
+
+// foreignLine matches a command line of another program, up to the end of its clause.
+var foreignLine = regexp.MustCompile(`\b(git|etcdctl) [^,;\n]*`)
+
+// flagsIn returns the names of the flags of fencekv in a text.
+func flagsIn(text string) (names []string) {
+	if !strings.Contains(text, " ") { // a single word is an argument for a program
+		return nil
+	}
+	for _, found := range flagName.FindAllStringSubmatch(foreignLine.ReplaceAllString(text, ""), -1) {
+		if !slices.Contains(foreignFlags, found[1]) {
+			names = append(names, found[1])
+		}
+	}
+	return names
+}
+
 // If this fails, a message sends people to a command or a flag that does not exist, or tells them to
 // run a line that is refused. TestAdviceAfterInterrupt runs the lines that depend on the situation.
 func TestSuggestedCommands(t *testing.T) {
 	t.Parallel()
 	root, mentions := rootCommand(&cli.App{Stderr: io.Discard}), 0
 	flags := map[string]bool{"help": true, "version": true}
-	for _, foreign := range []string{"keys-only" /* etcdctl */, "input-type", "output-type" /* sops */, "no-defaults" /* mysql */, "fail" /* curl */} {
-		flags[foreign] = true
-	}
 	cli.Walk(root, func(cmd *cobra.Command) {
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) { flags[f.Name] = true })
 	})
@@ -55,9 +72,12 @@ func TestSuggestedCommands(t *testing.T) {
 					t.Errorf("%s: %q: %v", file, found[0], err)
 				}
 			}
-			for _, found := range flagName.FindAllStringSubmatch(text, -1) {
-				if !flags[found[1]] && strings.HasSuffix(file, ".go") && !strings.HasSuffix(file, "/curl.go") && strings.Contains(text, " ") {
-					t.Errorf("%s: no command has the flag --%s", file, found[1])
+			if !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "/curl.go") {
+				continue
+			}
+			for _, name := range flagsIn(text) {
+				if !flags[name] {
+					t.Errorf("%s: no command has the flag --%s", file, name)
 				}
 			}
 		}
@@ -172,16 +192,28 @@ func messages(t *testing.T) map[string][]string {
 	return all
 }
 
-// goStrings returns the strings of a file, joined where the code adds them up. It leaves out the
-// examples of the help, which TestHelpExamples checks.
+// goStrings returns the stringsIn a file.
 func goStrings(path string) (texts []string, err error) {
 	file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
 	if err != nil {
 		return nil, err
 	}
-	ast.Inspect(file, func(n ast.Node) bool {
-		if field, ok := n.(*ast.KeyValueExpr); ok && fmt.Sprint(field.Key) == "Example" {
-			return false
+	return stringsIn(file), nil
+}
+
+// stringsIn returns the strings of some code, joined where it adds them up, and the advice that it builds. It leaves
+// out the examples of the help, which TestHelpExamples checks.
+func stringsIn(code ast.Node) (texts []string) {
+	ast.Inspect(code, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.KeyValueExpr:
+			if fmt.Sprint(n.Key) == "Example" {
+				return false
+			}
+		case *ast.CallExpr:
+			if advice := adviceOf(n); advice != "" {
+				texts = append(texts, advice)
+			}
 		}
 		text := stringOf(n)
 		if strings.Trim(text, filledIn) == "" {
@@ -190,7 +222,27 @@ func goStrings(path string) (texts []string, err error) {
 		texts = append(texts, formatVerb.ReplaceAllString(strings.ReplaceAll(text, "\\\n", ""), filledIn))
 		return false
 	})
-	return texts, nil
+	return texts
+}
+
+// adviceOf returns what a call of Suggest, or of a method of treefile.Wording, puts into a message. Otherwise it
+// returns "".
+func adviceOf(call *ast.CallExpr) string {
+	method, isMethod := call.Fun.(*ast.SelectorExpr)
+	if !isMethod || len(call.Args) == 0 || stringOf(call.Args[0]) == "" {
+		return ""
+	}
+	first := stringOf(call.Args[0])
+	isWording := strings.Contains(strings.ToLower(types.ExprString(method.X)), "wording")
+	switch {
+	case method.Sel.Name == "Suggest":
+		return "run fencekv " + first + strings.Repeat(" "+filledIn, len(call.Args)-1)
+	case method.Sel.Name == "SetForApply":
+		return "use fencekv apply --" + first
+	case isWording:
+		return "use --" + first
+	}
+	return ""
 }
 
 func stringOf(n ast.Node) string {

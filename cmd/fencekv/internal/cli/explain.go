@@ -83,6 +83,8 @@ func (a *App) Explain(err error) int {
 			e.clarifyRights()
 		case r.Code == wire.CodeTokenRequired && subject != "" && a.Flags.has("wait") && !isOn(a.Flags.running, "no-lock"):
 			e.advice = a.Flags.adviseLock(subject)
+		case r.Code == wire.CodeLockHeld && !a.Flags.Allows("wait"):
+			e.advice = "Try again later. If the holder is stuck, use fencekv locks revoke."
 		case r.Code == wire.CodeStaleOwner && subject != "": // without --resource, the reader needs a right on the whole store
 			filter := "--late"
 			if hasType[noWriteError](err) {

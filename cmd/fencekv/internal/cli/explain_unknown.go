@@ -64,6 +64,18 @@ func describeUnknown(f *globalFlags, err error, unknown *client.UnknownError) ex
 // has reports whether the running command has a flag.
 func (f *globalFlags) has(flag string) bool { return f.running != nil && f.running.Flag(flag) != nil }
 
+// Allows reports whether the running command has a flag, and whether that goes with the flags that were given.
+func (f *globalFlags) Allows(name string) bool {
+	if !f.has(name) {
+		return false
+	}
+	flag := f.running.Flag(name)
+	wasGiven := flag.Changed
+	defer func() { flag.Changed = wasGiven }()
+	flag.Changed = true
+	return f.running.ValidateFlagGroups() == nil
+}
+
 // Suggest returns a line that the user can paste into a shell. It reaches the cluster of the running
 // command as the same principal. command may end in flags.
 func (f *globalFlags) Suggest(command string, args ...string) string {

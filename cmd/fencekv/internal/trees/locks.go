@@ -31,7 +31,8 @@ func NoteLocks(ctx context.Context, a *cli.App, c *client.Client, prefix string)
 	if page.Next != "" {
 		lines = append(lines, "  ... and more, which fencekv locks ls shows")
 	}
-	lines = append(lines, "Wait for them with --wait, or move them out of the prefix. To list live servers, use fencekv register.")
+	flag := term.Mark(!a.Flags.Allows("wait"), "apply ") + "--wait"
+	lines = append(lines, "Wait for them with "+flag+", or move them out of the prefix. To list live servers, use fencekv register.")
 	if slices.ContainsFunc(locks, func(l wire.Lock) bool { return l.Holder == wire.TTLHolder }) {
 		lines = append(lines, "Keys with a TTL hold locks until you run fencekv upgrade finalize, and they are renewed or put again.")
 	}
