@@ -169,7 +169,9 @@ func (r *codeReader) Import(path string) (*types.Package, error) {
 	info := &types.Info{Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{}}
 	config := types.Config{Importer: r, Error: func(error) {}}
 	r.packages[path], _ = config.Check(path, r.files, files, info) // the names of other packages are errors
-	if dir == "cli" {                                              // all commands share it, so it asks the running one which flags it has
+
+	// All commands share package cli, so it asks the running one which flags it has.
+	if dir == "cli" {
 		return r.packages[path], nil
 	}
 	for _, file := range files {

@@ -37,7 +37,7 @@ var (
 )
 
 // foreignFlags are the flags of other programs that our messages name outside of a command line.
-var foreignFlags = []string{"keys-only", "limit" /* etcdctl */, "input-type", "output-type" /* sops */, "no-defaults" /* mysql */, "fail" /* curl */}
+var foreignFlags = []string{"keys-only", "limit" /* etcdctl */, "input-type", "output-type" /* sops */, "no-defaults" /* mysql */}
 
 // foreignLine matches a command line of another program, up to the end of its clause.
 var foreignLine = regexp.MustCompile(`\b(git|etcdctl) [^,;\n]*`)
