@@ -124,12 +124,15 @@ func (r *rollout) cancelDrain(reason string) {
 	r.drain.stopLeaving()
 }
 
-// drainHoldsTurn reports whether the next instance must wait until this one gets requests again.
-func (r *rollout) drainHoldsTurn() bool { return r.drain.phase != notDraining && r.turns.mine() }
+// needsTurn reports whether the next instance must wait until this one works, and gets requests again.
+func (r *rollout) needsTurn() bool {
+	isAway := r.drain.phase != notDraining || r.proof.state == owedInTurn
+	return isAway && r.turns.mine()
+}
 
-// offerTurn gives the turn back, unless the drain still needs it. In that case, call it again after the next event.
+// offerTurn gives the turn back, unless the instance still needs it. In that case, call it again after the next event.
 func (r *rollout) offerTurn() {
-	if !r.drainHoldsTurn() {
+	if !r.needsTurn() {
 		r.turns.giveBack()
 		r.turnIsUsed = false
 	}
@@ -143,14 +146,14 @@ func (r *rollout) whenDrainLosesTurn() <-chan struct{} {
 	return r.turns.lease.Context().Done()
 }
 
-// endWarmUp takes the result of the check of a process whose values have worked before. Even a failure makes it
-// ready. Otherwise changes during the outage of a database would take out one instance after another.
+// endWarmUp takes the result of the check of a process whose values have worked before. Even a failure ends its
+// start. Otherwise changes during the outage of a database would take out one instance after another.
 func (r *rollout) endWarmUp(failure error) {
 	r.warmUp.stop()
 	if failure != nil {
-		cli.Notef(r.app, "fencekv: warning: the command counts as ready only because its values have worked before: %v\n", r.secrets.ForLog(failure))
+		cli.Notef(r.app, "fencekv: warning: the command counts as started only because its values have worked before: %v\n", r.secrets.ForLog(failure))
 	}
-	r.markUp()
+	r.endStart()
 }
 
 func (r *rollout) markUp() { r.drain.setUp(r.life.state != ending && !r.Over()) }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/masking"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/httpapi/server"
@@ -39,6 +40,8 @@ type balancedFleet struct {
 	*testing.T
 	store     *bubble.Cluster
 	instances []*balancedInstance
+	startTime time.Duration // until a program listens
+	check     follow.Check
 	outage    atomic.Bool // of a database that --check and --health need
 
 	dropping time.Duration // for which requests went to a program that didn't listen
@@ -62,9 +65,18 @@ type balancedInstance struct {
 }
 
 func withFleet(t *testing.T, size, parallel int, test func(*balancedFleet)) {
+	runFleet(t, &balancedFleet{startTime: startTime, check: "check"}, size, parallel, test)
+}
+
+// withSlowFleet has programs that start in 40 s, and only --health.
+func withSlowFleet(t *testing.T, size int, test func(*balancedFleet)) {
+	runFleet(t, &balancedFleet{startTime: 40 * time.Second}, size, 1, test)
+}
+
+func runFleet(t *testing.T, f *balancedFleet, size, parallel int, test func(*balancedFleet)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := &balancedFleet{T: t, store: bubble.Start(t, 1, func(o *server.Options) { o.Node.RTT = 30 * time.Millisecond })}
+		f.T, f.store = t, bubble.Start(t, 1, func(o *server.Options) { o.Node.RTT = 30 * time.Millisecond })
 		f.put("old")
 		for n := range size {
 			i := &balancedInstance{fleet: f, cache: filepath.Join(t.TempDir(), "cache")}
@@ -72,8 +84,8 @@ func withFleet(t *testing.T, size, parallel int, test func(*balancedFleet)) {
 			i.start(parallel, n%parallel)
 			defer i.stop()
 		}
-		f.pass(startTime + testDrain)
-		f.mostOut = 0
+		f.pass(f.startTime + testDrain)
+		f.mostOut, f.dropping = 0, 0
 		test(f)
 	})
 }
@@ -175,8 +187,11 @@ func (f *balancedFleet) expectSmooth(mode string, restarts int64) {
 
 func (i *balancedInstance) start(parallel, lock int) {
 	cfg := &execConfig{
-		argv: []string{"web"}, pristine: true, check: "check", checkTimeout: time.Minute, killAfter: 10 * time.Second,
+		argv: []string{"web"}, pristine: true, check: i.fleet.check, checkTimeout: time.Minute, killAfter: 10 * time.Second,
 		readyAddress: "unused", drainTime: testDrain,
+	}
+	if cfg.check == "" {
+		cfg.healthyAfter = 10 * time.Second
 	}
 	cmd := &cobra.Command{}
 	cfg.Define(cmd)
@@ -233,15 +248,18 @@ func (i *balancedInstance) Run(_ context.Context, c proc.Command) error {
 }
 
 func (i *balancedInstance) Start(c proc.Command) (proc.Process, error) {
-	p := &fakeProgram{started: time.Now()}
+	p := &fakeProgram{listensAt: time.Now().Add(i.fleet.startTime)}
 	p.life, p.exit = context.WithCancel(context.Background())
 	for _, variable := range c.Env {
 		if mode, ok := strings.CutPrefix(variable, "MODE="); ok {
 			p.mode = mode
 		}
 	}
-	if p.mode == "crash" {
+	switch p.mode {
+	case "crash":
 		time.AfterFunc(time.Second, p.exit)
+	case "late-crash":
+		time.AfterFunc(i.fleet.startTime-time.Second, p.exit)
 	}
 	i.program.Store(p)
 	i.starts.Add(1)
@@ -250,13 +268,13 @@ func (i *balancedInstance) Start(c proc.Command) (proc.Process, error) {
 
 // fakeProgram is a proc.Process.
 type fakeProgram struct {
-	mode    string
-	started time.Time
-	life    context.Context
-	exit    func()
+	mode      string
+	listensAt time.Time
+	life      context.Context
+	exit      func()
 }
 
-func (p *fakeProgram) listens() bool { return !p.Over() && time.Since(p.started) >= startTime }
+func (p *fakeProgram) listens() bool { return !p.Over() && !time.Now().Before(p.listensAt) }
 
 func (p *fakeProgram) WhenEnded() <-chan struct{} { return p.life.Done() }
 func (p *fakeProgram) WhenGone() <-chan struct{}  { return p.life.Done() }

@@ -118,8 +118,8 @@ func TestNoDrain(t *testing.T) {
 		withFleet(t, 4, 1, func(f *balancedFleet) {
 			f.put("sick")
 			f.accept()
-			f.pass(5 * time.Minute)
-			f.expect("sick", 4)
+			f.pass(7 * time.Minute)
+			f.expectOut("sick", 4)
 			expectQuick(f, 8)
 		})
 	})

@@ -20,11 +20,15 @@ type healthCheck struct {
 // checkHealth begins to check the command that was started with env. It fails with the cause of ctx
 // if that ends first. It doesn't notice when the command ends.
 func (x *executor) checkHealth(ctx context.Context, env []string) healthCheck {
+	return inBackground(ctx, func(ctx context.Context) error { return x.awaitHealth(ctx, env) })
+}
+
+func inBackground(ctx context.Context, check func(context.Context) error) healthCheck {
 	ctx, cancel := context.WithCancel(ctx)
 	h := healthCheck{make(chan error, 1), cancel}
 	go func() {
 		defer close(h.result)
-		h.result <- x.awaitHealth(ctx, env)
+		h.result <- check(ctx)
 	}()
 	return h
 }

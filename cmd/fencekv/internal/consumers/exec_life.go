@@ -52,6 +52,7 @@ type execFacts struct {
 	restarted bool // the command was restarted for a change
 
 	onTrial     bool // it is not known yet whether the command works with its values
+	hasStarted  bool // it has passed --healthy-after and --check, and only --health is missing
 	trialFailed bool // --check has not succeeded in time, or the turn was lost
 	canRevert   bool // other values are known to work
 
@@ -97,6 +98,8 @@ func (f execFacts) afterExit() situation {
 	case f.life != serving, !f.onTrial, !f.canRevert:
 		return finished
 	case f.exitCode == 0 && !f.restarted: // a job that has done its work
+		return finished
+	case f.exitCode == 0 && f.hasStarted: // an orderly stop, for example after a long drain
 		return finished
 	}
 	return exitedOnTrial

@@ -45,9 +45,13 @@ func (r *rollout) report() {
 		r.tried = r.seen
 	}
 	mayDrain := r.life.state == mayEnd && r.cfg.HasHealthCheck() // trying pauses the checks
-	if r.onTrial() || r.signaled != nil || mayDrain {
+	isStarting := r.onTrial() && !r.proof.isRunning()
+	switch {
+	case isStarting, r.signaled != nil, mayDrain:
 		r.reporter.Trying(r.tried)
-	} else {
+	case r.onTrial(): // only --health is missing, for which the reporter waits too
+		r.reporter.Healthy(r.tried)
+	default:
 		r.worked.confirmed = r.tried
 		if r.worked.unsaved {
 			r.save(r.tried)

@@ -45,7 +45,8 @@ type rollout struct {
 
 	drain      drain
 	warmUp     healthCheck // says when a process without a trial is ready
-	turnIsUsed bool        // a trial has passed in this turn, so further changes need another one
+	proof      proof
+	turnIsUsed bool // a trial has passed in this turn, so further changes need another one
 
 	life      life
 	restarted bool // the command was restarted for a change
@@ -95,6 +96,7 @@ func (x *executor) rollOut(ctx context.Context, c *cli.Caller) (int, error) {
 	defer r.turns.close()
 	defer func() { r.health.stop() }()
 	defer r.warmUp.stop()
+	defer r.proof.stop()
 	defer cancel()
 	code, err := r.supervise(ctx)
 	r.reportEnd(code, err)
@@ -162,7 +164,7 @@ func (r *rollout) supervise(ctx context.Context) (int, error) {
 func (r *rollout) facts() execFacts {
 	f := execFacts{
 		life: r.life.state, exited: r.Over(), restarted: r.restarted,
-		onTrial: r.onTrial(), trialFailed: r.failure != nil, canRevert: r.worked != nil,
+		onTrial: r.onTrial(), hasStarted: r.proof.isRunning(), trialFailed: r.failure != nil, canRevert: r.worked != nil,
 		settling: r.settle.Pending(), hasNewest: r.newest.same(r.running), newestRefused: r.newest.id == r.refused,
 	}
 	if f.exited {
@@ -172,6 +174,9 @@ func (r *rollout) facts() execFacts {
 }
 
 func (r *rollout) prepare(ctx context.Context) step {
+	if r.isPassedOver() {
+		r.stopWaitingForProof()
+	}
 	if r.turnIsUsed {
 		r.offerTurn()
 	}
@@ -190,7 +195,7 @@ func (r *rollout) prepare(ctx context.Context) step {
 	case keepingOld:
 		r.cancelDrain("the command keeps its values")
 		r.warnOthers() // the turn may have come after the refusal
-		return step{yields: r.hasWorked && len(r.seen.Held) > 0 && !r.drainHoldsTurn()}
+		return step{yields: r.hasWorked && len(r.seen.Held) > 0 && !r.needsTurn()}
 	case outdated:
 		return r.prepareChange(ctx)
 	}
@@ -236,6 +241,8 @@ func (r *rollout) idle() []event {
 		on(r.health.result, r.endTrial),
 		on(r.staysUp, func(time.Time) { r.hasWorked = true }),
 		on(r.warmUp.result, r.endWarmUp),
+		on(r.proof.check.result, r.endProof),
+		on(r.proof.timeout, r.timeOutProof),
 		on(r.drain.noticed, r.drain.notice),
 		on(r.drain.reportsDue, func(time.Time) { r.drain.reportsDue = nil }),
 		on(r.whenDrainLosesTurn(), func(struct{}) {}),
@@ -257,9 +264,15 @@ func (r *rollout) beginTurn(t *turn) {
 func (r *rollout) endTrial(failure error) {
 	r.health.stop()
 	if r.failure = failure; failure == nil && !r.Over() {
+		r.endStart()
+	}
+}
+
+// passTrial notes that the values of the command work, if they were on trial.
+func (r *rollout) passTrial() {
+	if r.onTrial() && !r.Over() {
 		r.worked, r.hasWorked = r.running, true
 		r.save(r.worked.tree)
-		r.markUp()
 		r.turnIsUsed = true // even if there are newer values, so that everybody gets a turn
 	}
 }
@@ -361,13 +374,16 @@ func (r *rollout) warnOthers() {
 // restart stops the command and starts it with the values of c, unless somebody asks it to end in
 // the meantime.
 func (r *rollout) restart(c *configuration) (err error) {
+	if r.cfg.PassesHealth() {
+		r.proof.state = owedInTurn
+	}
 	r.stop()
 	if r.life.state == ending {
 		return nil
 	}
-	r.running = c
+	r.running, r.proof.began = c, r.seen
 	r.checked.Store(c)
-	r.cfg.ForgetHealthFailures()
+	r.cfg.ForgetHealthResults()
 	r.life.resume()
 	r.Process, err = r.app.Host.Start(proc.Command{
 		Path: r.path, Argv: r.cfg.argv, Env: c.env, Grace: r.cfg.killAfter,
@@ -387,7 +403,8 @@ func (r *rollout) restart(c *configuration) (err error) {
 	} else if err == nil && !r.hasWorked {
 		r.staysUp = time.After(r.cfg.healthyAfter)
 	}
-	if err == nil && !r.onTrial() && r.cfg.readyAddress != "" {
+	awaitsStart := r.cfg.readyAddress != "" || r.proof.state != notOwed
+	if err == nil && !r.onTrial() && awaitsStart {
 		r.secrets.Add(c.tree)
 		r.warmUp = r.checkHealth(context.Background(), c.env)
 	}
@@ -399,6 +416,7 @@ func (r *rollout) stop() {
 	r.drain.setUp(false)
 	r.drain.stopLeaving()
 	r.warmUp.stop()
+	r.proof.stop()
 	r.health.stop()
 	r.failure, r.staysUp = nil, nil
 	if r.Process == nil {

@@ -29,6 +29,7 @@ type healthFlags struct {
 	allowsSlowStart bool // the user has set no time
 
 	failures atomic.Int64 // of the check, since its last pass
+	passes   atomic.Bool  // the last check of this process has passed
 }
 
 func (h *healthFlags) define(cmd *cobra.Command) {
@@ -64,8 +65,41 @@ func (f *ConsumerFlags) HasHealthCheck() bool { return f.health.target != "" }
 // KeepsFailingHealth reports whether the last three runs of --health have failed.
 func (f *ConsumerFlags) KeepsFailingHealth() bool { return f.health.failures.Load() >= 3 }
 
-// ForgetHealthFailures resets KeepsFailingHealth for a new process, whose checks may begin much later.
-func (f *ConsumerFlags) ForgetHealthFailures() { f.health.failures.Store(0) }
+// PassesHealth reports whether the last run of --health has passed.
+func (f *ConsumerFlags) PassesHealth() bool { return f.health.passes.Load() }
+
+// ForgetHealthResults resets KeepsFailingHealth and PassesHealth for a new process, whose checks may begin much later.
+func (f *ConsumerFlags) ForgetHealthResults() {
+	f.health.failures.Store(0)
+	f.health.passes.Store(false)
+}
+
+// HealthyWithin returns the time that --health has for its first pass.
+func (f *ConsumerFlags) HealthyWithin() time.Duration { return f.health.within }
+
+// AwaitHealthPass runs --health with the variables of env until it passes. It fails only if ctx ends.
+func (f *ConsumerFlags) AwaitHealthPass(ctx context.Context, a *cli.App, env []string) error {
+	const timeout = 3 * time.Second // as for the reporter's checks
+	began := time.Now()
+	for {
+		limited, cancel := context.WithTimeout(ctx, timeout)
+		_, err := f.health.target.Run(limited, a.Host, env)
+		cancel()
+		if err == nil {
+			f.health.passes.Store(true)
+			return nil
+		}
+		pause := time.Second
+		if time.Since(began) > f.health.within { // no other instance waits for the result any more
+			pause = 5 * time.Second
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
 
 // PrepareHealthCheck makes the check of --health for NewReporter. The check logs when its result changes. If it is a
 // command, it gets the variables of env, which is called from another goroutine, and its output is shown without values.
@@ -81,6 +115,7 @@ func (f *ConsumerFlags) PrepareHealthCheck(a *cli.App, secrets *masking.Values, 
 		if errors.Is(ctx.Err(), context.Canceled) { // a change or a shutdown has begun
 			return err
 		}
+		h.passes.Store(err == nil)
 		if err == nil {
 			h.failures.Store(0)
 		} else {

@@ -1,0 +1,90 @@
+package consumers
+
+import (
+	"testing"
+	"time"
+)
+
+// expectOut checks how many instances run a mode and aren't ready.
+func (f *balancedFleet) expectOut(mode string, want int) {
+	f.Helper()
+	got := 0
+	for _, i := range f.instances {
+		if i.program.Load().mode == mode && !i.isReady() {
+			got++
+		}
+	}
+	if got != want {
+		f.Errorf("%d instances have %q and aren't ready, want %d", got, mode, want)
+	}
+}
+
+// If this fails, a change takes a service that starts slowly out of its load balancer, or sends it requests too early.
+func TestSlowStart(t *testing.T) {
+	for name, story := range map[string]func(*balancedFleet){
+		"a good change": func(f *balancedFleet) {
+			f.put("new")
+			f.pass(2 * time.Minute)
+			f.expectSmooth("new", 4)
+		},
+		"two good changes": func(f *balancedFleet) {
+			first := f.beginDrain("new")
+			f.await(func(i *balancedInstance) bool { return i == first && i.starts.Load() == 2 })
+			f.pass(20 * time.Second)
+			f.put("newer")
+			f.pass(2 * time.Minute)
+			f.expectSmooth("newer", 5)
+		},
+		"a crash after --healthy-after brings the old values back": func(f *balancedFleet) {
+			f.put("late-crash")
+			f.expectSmooth("old", 2)
+		},
+		"a failing check reverts nothing, and the correction doesn't wait": func(f *balancedFleet) {
+			i := f.beginDrain("sick")
+			f.pass(testDrain + 50*time.Second)
+			f.expectOut("sick", 1)
+			f.put("old")
+			f.pass(time.Second)
+			if mode := i.program.Load().mode; mode != "old" {
+				f.Errorf("a second after the correction, the canary has %q", mode)
+			}
+			f.expectSmooth("old", 2)
+		},
+		"accepted values don't wait for their failing canary": func(f *balancedFleet) {
+			f.beginDrain("sick")
+			f.pass(testDrain + 10*time.Second)
+			f.accept()
+			f.pass(time.Second)
+			f.expectOut("old", 1)
+		},
+		"a turn ends after --healthy-within, and the instance stays out": func(f *balancedFleet) {
+			f.put("sick")
+			f.accept()
+			f.pass(testDrain + time.Minute + 5*time.Second)
+			f.expectOut("old", 0)
+			f.pass(10 * time.Second)
+			f.expectOut("old", 1)
+			f.expectOut("sick", 1)
+		},
+		"an outage that begins during a restart takes out only that instance": func(f *balancedFleet) {
+			first := f.beginDrain("new")
+			f.await(func(i *balancedInstance) bool { return i == first && i.starts.Load() == 2 })
+			f.outage.Store(true)
+			f.accept()
+			f.pass(5 * time.Minute)
+			f.expectOut("new", 1)
+			f.outage.Store(false)
+			f.pass(10 * time.Second)
+			f.expect("new", 4)
+		},
+		"a change during an outage takes nobody out": func(f *balancedFleet) {
+			f.outage.Store(true)
+			f.pass(time.Minute)
+			f.put("new")
+			f.pass(time.Minute)
+			f.expect("new", 4)
+		},
+	} {
+		t.Run(name, func(t *testing.T) { withSlowFleet(t, 4, story) })
+	}
+}
