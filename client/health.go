@@ -88,12 +88,16 @@ func (h *healthState) accept(now time.Time) {
 		return
 	}
 	h.enter(healthUnproven)
-	within := h.within
-	if h.allowsSlowStart && h.lastStart <= maxSlowStart {
-		within = max(within, min(2*h.lastStart, maxSlowStart))
-	}
+	within := h.timeForFirstPass()
 	h.acceptedAt, h.due, h.deadline = now, now.Add(healthDelay), now.Add(within)
 	h.failure = fmt.Sprintf("no result within %s", within)
+}
+
+func (h *healthState) timeForFirstPass() time.Duration {
+	if h.allowsSlowStart && h.lastStart <= maxSlowStart {
+		return max(h.within, min(2*h.lastStart, maxSlowStart))
+	}
+	return h.within
 }
 
 // stop ends the checks for good.

@@ -43,6 +43,16 @@ func newHealthCheck(o ReporterOptions) *healthCheck {
 	return &healthCheck{healthState: healthState{within: o.HealthyWithin, allowsSlowStart: o.AllowSlowStart}}
 }
 
+// HealthyWithin returns how long the health check may fail with the next values. It is 0 if no check runs.
+func (r *Reporter) HealthyWithin() time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.check == nil {
+		return 0
+	}
+	return r.check.timeForFirstPass()
+}
+
 // warnOfIdleCheck is for a Reporter that can't report.
 func warnOfIdleCheck(o ReporterOptions, why string) {
 	if o.Health != nil {

@@ -53,7 +53,8 @@ unless that is set already. All values are of one revision. A null is empty.
 
 With --watch, fencekv restarts the command when the values change, one instance
 after another. If it exits with the new values or fails --check, it gets the old
-ones back, and the other instances don't try them.
+ones back, and the other instances don't try them. With --health, the next
+instance also waits until this one passes that check again.
 
 Exit code: the command's own (128 + N if signal N killed it), else 125 fencekv
 failed, 126 the command cannot run, 127 no such command.

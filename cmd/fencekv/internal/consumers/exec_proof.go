@@ -52,7 +52,7 @@ func (r *rollout) endStart() {
 		r.stopWaitingForProof()
 		return
 	}
-	r.proof.timeout = time.After(r.cfg.HealthyWithin())
+	r.proof.timeout = time.After(r.reporter.HealthyWithin())
 }
 
 // endProof takes the first pass of --health.
@@ -64,7 +64,7 @@ func (r *rollout) endProof(error) {
 
 func (r *rollout) timeOutProof(time.Time) {
 	cli.Notef(r.app, "fencekv: the turn ends, although --health has not passed within %s. If the command needs longer to start, raise --healthy-within\n",
-		r.cfg.HealthyWithin())
+		r.reporter.HealthyWithin())
 	r.stopWaitingForProof()
 }
 

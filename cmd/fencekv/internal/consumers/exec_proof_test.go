@@ -88,3 +88,12 @@ func TestSlowStart(t *testing.T) {
 		t.Run(name, func(t *testing.T) { withSlowFleet(t, 4, story) })
 	}
 }
+
+// If this fails, the next instance leaves while one still starts, although rollouts give that one more time.
+func TestTurnAllowsForLastStart(t *testing.T) {
+	runFleet(t, &balancedFleet{startTime: 100 * time.Second}, 3, 1, func(f *balancedFleet) {
+		f.put("new")
+		f.pass(4 * time.Minute)
+		f.expectSmooth("new", 3)
+	})
+}

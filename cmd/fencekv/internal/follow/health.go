@@ -74,9 +74,6 @@ func (f *ConsumerFlags) ForgetHealthResults() {
 	f.health.passes.Store(false)
 }
 
-// HealthyWithin returns the time that --health has for its first pass.
-func (f *ConsumerFlags) HealthyWithin() time.Duration { return f.health.within }
-
 // AwaitHealthPass runs --health with the variables of env until it passes. It fails only if ctx ends.
 func (f *ConsumerFlags) AwaitHealthPass(ctx context.Context, a *cli.App, env []string) error {
 	const timeout = 3 * time.Second // as for the reporter's checks
@@ -90,7 +87,7 @@ func (f *ConsumerFlags) AwaitHealthPass(ctx context.Context, a *cli.App, env []s
 			return nil
 		}
 		pause := time.Second
-		if time.Since(began) > f.health.within { // no other instance waits for the result any more
+		if time.Since(began) > f.reporter.HealthyWithin() { // no other instance waits for the result any more
 			pause = 5 * time.Second
 		}
 		select {
