@@ -67,19 +67,35 @@ func (c *Checker) treeRefusals(work *budget, state *fsm.State, op fsm.Op, trees 
 			return
 		}
 		change := changeOf(op)
-		for _, tree := range trees {
-			if refusal := c.checkTree(work, state, change, tree); refusal != nil && !yield(refusal) {
+		passed := make([]*document, len(trees))
+		for i, tree := range trees {
+			d := &document{prefix: tree.Prefix, change: change, records: state.Level() >= fsm.Level3, work: work}
+			if refusal := c.checkTree(state, tree, d); refusal == nil {
+				passed[i] = d
+			} else if !yield(refusal) {
+				return
+			}
+		}
+
+		// Only now do the puts have their final kinds.
+		rereading := newBudget(work.ctx, c.maxSteps)
+		for i, d := range passed {
+			if d == nil || !d.records {
+				continue
+			}
+			if refusal := c.checkAsRead(rereading, state, trees[i], d); refusal != nil && !yield(refusal) {
 				return
 			}
 		}
 	}
 }
 
-func (c *Checker) checkTree(work *budget, state *fsm.State, change *change, tree fsm.SchemaTree) *Error {
+// checkTree loads and settles d, and compares it with the schema of tree.
+func (c *Checker) checkTree(state *fsm.State, tree fsm.SchemaTree, d *document) *Error {
+	change, work := d.change, d.work
 	refusal := Error{Key: tree.Prefix, Schema: tree.Schema}
 	schema := change.schemaOf(state, tree)
 	refusal.Revision = schema.Now.Revision
-	d := &document{prefix: tree.Prefix, change: change, records: state.Level() >= fsm.Level3, work: work}
 	// Below Level3, the key of a lease refuses a write anywhere in its tree.
 	if _, isTxn := change.op.(*fsm.Txn); !isTxn && !change.has(tree.Schema) && state.Level() >= fsm.Level3 {
 		// After an error, the whole tree is compared, which reports it.
@@ -103,7 +119,12 @@ func (c *Checker) checkTree(work *budget, state *fsm.State, change *change, tree
 			return unusable(err, fmt.Sprintf("the schema %q is not usable", tree.Schema), refusal)
 		}
 	}
-	if len(d.violations) == 0 {
+	return refusal.listing(change, d.violations)
+}
+
+// listing returns e with the violations in order, or nil if there are none.
+func (e *Error) listing(change *change, violations []Violation) *Error {
+	if len(violations) == 0 {
 		return nil
 	}
 	// The keys that the caller wrote come first, because a response has space for only a few.
@@ -113,13 +134,13 @@ func (c *Checker) checkTree(work *budget, state *fsm.State, change *change, tree
 		}
 		return 1
 	}
-	slices.SortFunc(d.violations, func(a, b Violation) int {
+	slices.SortFunc(violations, func(a, b Violation) int {
 		return cmp.Or(rank(a)-rank(b), cmp.Compare(a.Key, b.Key), cmp.Compare(a.At, b.At), cmp.Compare(a.Rule, b.Rule))
 	})
-	refusal.Violations = slices.CompactFunc(d.violations, func(a, b Violation) bool {
+	e.Violations = slices.CompactFunc(violations, func(a, b Violation) bool {
 		return a.Key == b.Key && a.At == b.At && a.Message == b.Message
 	})
-	return &refusal
+	return e
 }
 
 func (v *validator) validateTree(e *fsm.Entry, d *document) error {
@@ -138,16 +159,23 @@ func (v *validator) validateTree(e *fsm.Entry, d *document) error {
 		return nil
 	}
 	d.settle(schema.outline)
-	d.top = doc.Arrange(d.keys)
-	d.part.addSections(d.top)
-	compare := func() error { return d.part.excuseOthers(v.compare(schema, d.value(d.top))) }
-	if err := compare(); err != nil || d.decimal == nil {
+	d.arrange()
+	if err := d.compare(v, schema); err != nil || d.decimal == nil {
 		return err
 	}
 	for k, text := range d.decimal {
 		k.Data = []byte(text)
 	}
-	return compare()
+	return d.compare(v, schema)
+}
+
+func (d *document) arrange() {
+	d.top = doc.Arrange(d.keys)
+	d.part.addSections(d.top)
+}
+
+func (d *document) compare(v *validator, schema prepared) error {
+	return d.part.excuseOthers(v.compare(schema, d.value(d.top)))
 }
 
 // isEmpty reports whether the tree has no keys after its change. One with a part has others.
