@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/sys/diskid"
 )
 
 const (
@@ -79,8 +80,17 @@ func (c *Client) Backup(ctx context.Context, save func(io.Reader) error, options
 // PlainBackup is Backup for a file that is never encrypted. save also gets the public keys for which Backup would
 // have encrypted it.
 func (c *Client) PlainBackup(ctx context.Context, save func(backup io.Reader, recipients []string) error, options ...ReadOption) error {
+	return c.PlainBackupIn(ctx, "", save, options...)
+}
+
+// PlainBackupIn is PlainBackup for a file that save writes into dir. If a node has its data on the same disk, and the
+// file would leave too little space for its writes, the backup is refused with wire.CodeStorageLow.
+func (c *Client) PlainBackupIn(ctx context.Context, dir string, save func(backup io.Reader, recipients []string) error, options ...ReadOption) error {
 	var recipients []string
 	op := backupCall(wire.TypeBytes, options)
+	if disk := diskid.Of(dir); disk != "" {
+		op.Header.Set(wire.HeaderDisk, disk)
+	}
 	op.beforeSink = func(h http.Header) {
 		recipients = strings.Fields(strings.ReplaceAll(h.Get(wire.HeaderRecipients), ",", " "))
 	}

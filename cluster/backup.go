@@ -14,7 +14,6 @@ import (
 	"filippo.io/age"
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/sys/keyfile"
 	"github.com/fencekv/fencekv/internal/trouble"
@@ -83,7 +82,7 @@ type backups struct {
 	wall       func() time.Time
 	log        hclog.Logger
 	troubles   *trouble.Set
-	room       *storage.Room // the directory may be on the disk of the log
+	room       backupRoom // the directory may be on the disk of the log
 	status     atomic.Pointer[BackupStatus]
 
 	// Owned by the goroutine of run.
@@ -153,7 +152,7 @@ func (b *backups) step(ctx context.Context, state *fsm.State, age time.Duration)
 	}
 	var err error
 	if due {
-		err = b.save(state, now.Add(-age))
+		err = b.save(ctx, state, now.Add(-age))
 	}
 	next := *b.status.Load()
 	if b.newest.Path != "" && !b.counted {
@@ -186,7 +185,7 @@ func (b *backups) copyNewest(ctx context.Context) error {
 }
 
 // save makes a backup of a state that has every write acknowledged before the time current.
-func (b *backups) save(state *fsm.State, current time.Time) error {
+func (b *backups) save(ctx context.Context, state *fsm.State, current time.Time) error {
 	f := backupdir.File{Path: filepath.Join(b.plan.Dir, backupdir.Name(b.node, current, state.Revision())), Node: b.node, At: current.UTC()}
 	if len(b.protection.Recipients) > 0 {
 		f.Path += backupdir.AgeExtension
@@ -195,7 +194,11 @@ func (b *backups) save(state *fsm.State, current time.Time) error {
 	if b.restoredSinceNewest(state) {
 		keep = max(keep, 2*keep) // the operator may want to try an older file next. The product can overflow
 	}
-	if err := saveBackup(&f, state, b.protection, b.room); err != nil {
+	limit, err := b.limiter(ctx, state, keep)
+	if err != nil {
+		return err
+	}
+	if err := saveBackup(&f, state, b.protection, limit); err != nil {
 		if errors.Is(err, syscall.ENOSPC) && b.newest.Path != "" { // the operator may have lowered Keep to make room
 			err = errors.Join(err, b.removeOld(keep))
 		}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -71,6 +72,35 @@ func (b *backups) findNewest(clusterID string) backupdir.File {
 
 func verifyBackup(r io.Reader) (snapshot.Info, error) { return snapshot.Verify(r, snapshot.NoLimit) }
 
+// smallBackups is how many bytes a node's backups may have together, however little space there is.
+const smallBackups = 8 << 20
+
+// limiter returns what keeps the next backup from taking the space that writes need.
+func (b *backups) limiter(ctx context.Context, state *fsm.State, keep int) (func(*os.File) io.Writer, error) {
+	size, reserve, err := b.room.measureOwn(ctx, state)
+	if err != nil {
+		return nil, err
+	}
+	files, _ := b.listFiles(state.ClusterID()) // the backup itself reports a missing directory
+	var kept, replaced uint64
+	for i, f := range files {
+		info, err := os.Stat(f.Path)
+		switch {
+		case err != nil:
+		case i < len(files)+1-keep:
+			replaced += uint64(info.Size())
+		default:
+			kept += uint64(info.Size())
+		}
+	}
+	var unchecked uint64
+	if kept < smallBackups {
+		unchecked = storage.SmallFile
+	}
+	reserve -= min(reserve, replaced) // those files are removed right afterwards
+	return func(file *os.File) io.Writer { return b.room.own.BackupWriter(file, size, reserve, unchecked) }, nil
+}
+
 // removeOld never removes the backup that was made last, even if others have later times in their names. It
 // removes b.unchecked first if that leaves no gap of an interval. Otherwise a node that keeps restarting would
 // replace a day's backups within minutes.
@@ -91,13 +121,13 @@ func (b *backups) removeOld(keep int) error {
 // saveBackup writes the state to f.Path, and fills in f by reading it again before the file gets its name. So
 // a backup that cannot be read is noticed now, and not when it is needed. The node may have none of the
 // recipients' keys, so it adds one that it forgets afterwards.
-func saveBackup(f *backupdir.File, state *fsm.State, protection BackupProtection, room *storage.Room) error {
+func saveBackup(f *backupdir.File, state *fsm.State, protection BackupProtection, limit func(*os.File) io.Writer) error {
 	throwaway, err := keyfile.Generate()
 	if err != nil {
 		return err
 	}
 	return durable.WriteFile(f.Path, 0o600, func(file *os.File) error {
-		wrote, err := protection.Write(room.Writer(file), state, throwaway.Recipient())
+		wrote, err := protection.Write(limit(file), state, throwaway.Recipient())
 		if err == nil {
 			_, err = file.Seek(0, io.SeekStart)
 		}

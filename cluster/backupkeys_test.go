@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -240,7 +241,7 @@ func BenchmarkBackupMemory(b *testing.B) {
 				peak := before
 				for b.Loop() {
 					during(func() {
-						if err := saveBackup(&f, state, BackupProtection{Recipients: keys.Recipients()}, nil); err != nil {
+						if err := saveBackup(&f, state, BackupProtection{Recipients: keys.Recipients()}, func(file *os.File) io.Writer { return file }); err != nil {
 							b.Error(err)
 						}
 					}, func() { peak = max(peak, live()) })

@@ -70,6 +70,8 @@ func (n *Node) ServePeer(ctx context.Context, from raftfix.ServerID, method byte
 		return n.leader.reach.Serve(ctx, from), nil
 	case roster.MethodStorage:
 		return n.disk.own.serve(), nil
+	case roster.MethodUsage:
+		return n.backupRoom.serve()
 	case roster.MethodDiskFull:
 		n.disk.own.noteOtherFull()
 		return nil, nil

@@ -17,6 +17,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/measure"
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/cluster/internal/roster"
+	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/cluster/watch"
 	"github.com/fencekv/fencekv/fsm"
@@ -63,6 +64,7 @@ type Node struct {
 	clocks      *duties.Clocks
 	voterURLs   *discovery.VoterURLs
 	backups     *backups // nil if the node makes none
+	backupRoom  backupRoom
 
 	failOnce sync.Once
 	err      error // why the node stopped by itself; set before life.Done closes
@@ -180,9 +182,13 @@ func newNode(cfg Config) *Node {
 	n.writes = &recentWrites{elapsed: cfg.Elapsed}
 	n.clock = &clockWatch{wall: cfg.Wall, elapsed: cfg.Elapsed, log: log}
 	n.voterURLs = &discovery.VoterURLs{Life: life, Members: members, Store: store, Greet: n.greet}
+	n.backupRoom = backupRoom{
+		own: cfg.Stores.Room, nextSize: store.Backlog.NextSize,
+		others: func(ctx context.Context) []storage.Usage { return askUsage(ctx, members, peers, heartbeat) },
+	}
 	if cfg.Backups.Dir != "" {
 		n.backups = newBackups(cfg, self.Name, n.Stale, log, n.troubles)
-		n.backups.room = cfg.Stores.Room
+		n.backups.room = n.backupRoom
 		n.metrics.Gauge("fencekv_backup_interval_seconds", "Time between two backups (--backup-interval).", cfg.Backups.Interval.Seconds)
 	}
 	return n

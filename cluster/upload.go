@@ -65,7 +65,7 @@ func (u *upload) fill(from io.Reader, into *fsm.State, keys *keyfile.Keys) error
 
 // save writes the file, and returns the size of the image.
 func (u *upload) save(image io.Reader, encrypt bool) (n int64, err error) {
-	file := u.room.Writer(u.file)
+	file := u.room.UploadWriter(u.file)
 	if !encrypt {
 		return io.Copy(file, image)
 	}

@@ -106,3 +106,10 @@ func TestRestoreRefuses(t *testing.T) {
 		t.Errorf("HEAD: %d %q %v", head.status, head.body, head.header)
 	}
 }
+
+// If this fails, a download fills the disk of a node, or one to another disk is refused.
+func TestBackupToDiskOfNode(t *testing.T) {
+	s := newSite(t)
+	s.do("GET", wire.RouteBackup, "", wire.HeaderDisk+": tight").fails(wire.CodeStorageLow)
+	s.do("GET", wire.RouteBackup, "", wire.HeaderDisk+": other").is(200, "")
+}

@@ -52,6 +52,7 @@ type Node interface {
 	Hello() cluster.Hello
 	BackupStatus() *cluster.BackupStatus
 	BackupProtection() cluster.BackupProtection
+	CheckDownload(ctx context.Context, state *fsm.State, disk string) error
 	Metrics() []prometheus.Collector
 }
 

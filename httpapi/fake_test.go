@@ -391,4 +391,11 @@ func (n *fakeNode) image(r io.Reader) (*fsm.State, error) {
 
 func (n *fakeNode) BackupStatus() *cluster.BackupStatus { return n.backups }
 
+func (n *fakeNode) CheckDownload(_ context.Context, _ *fsm.State, disk string) error {
+	if disk == "tight" {
+		return &cluster.Error{Reason: cluster.StorageLow}
+	}
+	return nil
+}
+
 func (n *fakeNode) BackupProtection() cluster.BackupProtection { return n.protection }

@@ -123,7 +123,7 @@ func TestLargeFilesLeaveRoom(t *testing.T) {
 	beside, err := os.Create(filepath.Join(disk.Path(), "backup"))
 	must(t, err)
 	defer beside.Close()
-	if free, err := write(s.Room.Writer(beside)); err == nil || free < mark || free > mark+3*segment {
+	if free, err := write(s.Room.BackupWriter(beside, 0, 0, 0)); err == nil || free < mark || free > mark+3*segment {
 		t.Errorf("a backup leaves %d bytes: %v", free, err)
 	}
 	must(t, s.Room.CheckSnapshot(4<<20))
@@ -131,11 +131,31 @@ func TestLargeFilesLeaveRoom(t *testing.T) {
 		t.Error("a snapshot that is larger than the free space fits")
 	}
 
+	must(t, beside.Truncate(0))
+	sink, err = s.Snapshots.Create(1, 2, 1, raft.Configuration{}, 1, trans)
+	must(t, err)
+	during, err := os.Create(filepath.Join(disk.Path(), "during"))
+	must(t, err)
+	defer during.Close()
+	if free, err := write(s.Room.BackupWriter(during, 6<<20, 0, 0)); err == nil || free < mark+6<<20 {
+		t.Errorf("while a snapshot is written, a backup leaves %d bytes: %v", free, err)
+	}
+	must(t, sink.Cancel())
+
+	must(t, during.Truncate(0))
+	upload, err := os.Create(filepath.Join(disk.Path(), "upload"))
+	must(t, err)
+	defer upload.Close()
+	free, err := write(s.Room.UploadWriter(upload))
+	if size, _ := upload.Seek(0, io.SeekCurrent); err == nil || free-size < mark-segment {
+		t.Errorf("an upload of %d bytes leaves %d for its copy in the log: %v", size, free, err)
+	}
+
 	disk.Fill(1)
 	elsewhere, err := os.Create(filepath.Join(t.TempDir(), "backup"))
 	must(t, err)
 	defer elsewhere.Close()
-	if _, err := write(s.Room.Writer(elsewhere)); err != nil {
+	if _, err := write(s.Room.BackupWriter(elsewhere, 0, 0, 0)); err != nil {
 		t.Errorf("a backup on another disk: %v", err)
 	}
 }

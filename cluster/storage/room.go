@@ -11,8 +11,8 @@ import (
 	"github.com/fencekv/fencekv/internal/sys/platform"
 )
 
-// smallFile is the size up to which a file is never refused. It is also the step between two looks at the free space.
-const smallFile = 1 << 20
+// SmallFile is the size up to which a single file is not refused. It is also the step between two looks at the free space.
+const SmallFile = 1 << 20
 
 // Room shares the disk between the log and large files. A node stops if its log can't begin a segment, so the large
 // files must give way. A nil Room limits nothing, and neither does a disk whose free space can't be measured.
@@ -49,14 +49,14 @@ func (r *Room) IsTight(size uint64) bool {
 }
 
 // isNearlyFull reports whether the free space is about as low as a snapshot may leave it.
-func (r *Room) isNearlyFull() bool { return r != nil && r.IsTight(2*r.segment+smallFile) }
+func (r *Room) isNearlyFull() bool { return r != nil && r.IsTight(2*r.segment+SmallFile) }
 
 // CheckSnapshot refuses a snapshot of a size before any of it is written.
 func (r *Room) CheckSnapshot(size uint64) error {
-	if r == nil || size <= smallFile {
+	if r == nil || size <= SmallFile {
 		return nil
 	}
-	size += size>>10 + smallFile // for encryption, and for the last step of roomWriter
+	size += size>>10 + SmallFile // for encryption, and for the last step of roomWriter
 	return r.check(r.dir, 0, size, r.logReserve(size))
 }
 
@@ -80,21 +80,32 @@ func (r *Room) check(dir string, written, more, leave uint64) error {
 	return &NoRoomError{Size: written + more, Free: free + written, Leave: leave}
 }
 
-// Writer writes a large file that is no snapshot, on any disk. Such a file frees no log, so it must not make the node
-// count as full either.
-func (r *Room) Writer(file *os.File) io.Writer {
+// BackupWriter writes a backup of about a size, on any disk. It frees no log, so it must leave the reserve, and never
+// make the node count as full. Small backups add up, so the first bytes are only unchecked if the caller allows.
+func (r *Room) BackupWriter(file *os.File, size, reserve, unchecked uint64) io.Writer {
 	if r == nil {
 		return file
 	}
-	return r.limit(r.pace.Writer(file, file), file, r.mark+r.segment)
+	// The reserve counts on the removal of old files, which waits while a snapshot is written.
+	leave := func(uint64) uint64 { return max(reserve, r.mark+r.segment+r.restOfSnapshot(size)) }
+	return r.limit(r.pace.Writer(file, file), file, leave, unchecked)
 }
 
-// limit makes w, which leads to file, fail before it takes the log's reserve, or leaves less than atLeast.
-func (r *Room) limit(w io.Writer, file *os.File, atLeast uint64) io.Writer {
+// UploadWriter writes the file of a restore. The file is soon removed, but before that the log gets a copy of it.
+func (r *Room) UploadWriter(file *os.File) io.Writer {
+	if r == nil {
+		return file
+	}
+	leave := func(written uint64) uint64 { return r.mark + r.segment + written }
+	return r.limit(r.pace.Writer(file, file), file, leave, SmallFile)
+}
+
+// limit makes w, which leads to file, fail before it takes the log's reserve, or leaves less than leave says.
+func (r *Room) limit(w io.Writer, file *os.File, leave func(written uint64) uint64, unchecked uint64) io.Writer {
 	if r == nil {
 		return w
 	}
-	return &roomWriter{w: w, room: r, dir: filepath.Dir(file.Name()), atLeast: atLeast, allowed: smallFile}
+	return &roomWriter{w: w, room: r, dir: filepath.Dir(file.Name()), leave: leave, allowed: unchecked}
 }
 
 // Remove is os.Remove for a large file.
@@ -107,10 +118,10 @@ func (r *Room) Remove(path string) error {
 
 // roomWriter looks at the free space again and again, because the log and other programs write too.
 type roomWriter struct {
-	w       io.Writer
-	room    *Room
-	dir     string
-	atLeast uint64
+	w     io.Writer
+	room  *Room
+	dir   string
+	leave func(written uint64) uint64
 
 	written, allowed uint64
 }
@@ -118,8 +129,8 @@ type roomWriter struct {
 // Write implements io.Writer.
 func (w *roomWriter) Write(b []byte) (int, error) {
 	if w.written+uint64(len(b)) > w.allowed {
-		more := max(uint64(len(b)), smallFile)
-		if err := w.room.check(w.dir, w.written, more, max(w.room.logReserve(w.written), w.atLeast)); err != nil {
+		more := max(uint64(len(b)), SmallFile)
+		if err := w.room.check(w.dir, w.written, more, max(w.room.logReserve(w.written), w.leave(w.written))); err != nil {
 			return 0, err
 		}
 		w.allowed = w.written + more

@@ -24,7 +24,7 @@ func (s *sealedSnapshots) paceSink(sink raft.SnapshotSink, dir string) (raft.Sna
 	if err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}
-	return pacedSink{sink, s, file, s.room.limit(s.pace.Writer(sink, file), file, 0)}, nil
+	return pacedSink{sink, s, file, s.room.limit(s.pace.Writer(sink, file), file, s.room.logReserve, SmallFile)}, nil
 }
 
 // Write implements io.Writer.

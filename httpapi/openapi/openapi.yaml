@@ -1656,6 +1656,12 @@ paths:
         A node sends two backups at a time.
       parameters:
         - $ref: '#/components/parameters/Consistency'
+        - name: Fence-Disk
+          in: header
+          description: >-
+            The ID by which `fencekv backup` names the disk of its file. You get `storage_low` if a
+            node has its data there, and the file would leave too little space for writes.
+          schema: {type: string}
       responses:
         '200':
           description: The backup.
@@ -1673,7 +1679,7 @@ paths:
             application/octet-stream:
               schema: {type: string, format: binary}
         default: {$ref: '#/components/responses/ReadProblem'}
-      x-codes: [cluster_conflict]
+      x-codes: [cluster_conflict, storage_low]
 
   /v1/restore:
     x-constant: RouteRestore

@@ -5,6 +5,9 @@ const (
 	// plain one only to a caller that accepts nothing but TypeBytes.
 	TypeEncryptedBackup = "application/vnd.age"
 
+	// HeaderDisk names the file system on which the caller will save a backup. It may be that of a node's data.
+	HeaderDisk = "Fence-Disk"
+
 	// HeaderRecipients lists the public keys for which a node encrypts its backups, also on a plain one.
 	HeaderRecipients = "Fence-Recipients"
 

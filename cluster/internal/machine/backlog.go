@@ -113,8 +113,8 @@ func (b *backlog) noteSnapshot(info snapshot.Info, written int64) {
 // bytes returns how much was written since the newest snapshot.
 func (b *backlog) bytes() int64 { return b.Written.Load() - b.before.Load() }
 
-// nextSize guesses the size of the next snapshot, as if all entries since the last one had made the store larger.
-func (b *backlog) nextSize() uint64 { return uint64(b.size.Load() + b.bytes()) }
+// NextSize guesses the size of the next snapshot, as if all entries since the last one had made the store larger.
+func (b *backlog) NextSize() uint64 { return uint64(b.size.Load() + b.bytes()) }
 
 // maxBytes returns how many bytes of entries are worth keeping. With more, it is faster to read the
 // snapshot. They must also fit into memory: Raft limits only the number of entries that it loads at once,

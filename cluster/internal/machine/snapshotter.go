@@ -110,7 +110,7 @@ func (c *Snapshotter) noteResult(err error) {
 	c.failedAt, c.failurePause = c.Elapsed(), min(max(2*c.failurePause, minFailurePause), maxFailurePause)
 }
 
-func (c *Snapshotter) isTight() bool { return c.Stores.Room.IsTight(c.Store.Backlog.nextSize()) }
+func (c *Snapshotter) isTight() bool { return c.Stores.Room.IsTight(c.Store.Backlog.NextSize()) }
 
 // tightTrailing returns how many entries stay behind a snapshot if space is tight.
 func (c *Snapshotter) tightTrailing() uint64 {
@@ -118,7 +118,7 @@ func (c *Snapshotter) tightTrailing() uint64 {
 }
 
 // makeRoom doesn't wait until a snapshot is due, because a node that counts as full gets few entries.
-func (c *Snapshotter) makeRoom() { c.Raft.MakeRoom(c.Store.Backlog.nextSize(), c.tightTrailing()) }
+func (c *Snapshotter) makeRoom() { c.Raft.MakeRoom(c.Store.Backlog.NextSize(), c.tightTrailing()) }
 
 // takeIfItFits takes a snapshot. If space is tight, it first finds out its size. A try that must fail would make the node
 // count as full for a while.

@@ -34,6 +34,8 @@ const (
 	MethodReachRest = 25 // → 1 if the node reaches a majority of voters without the caller, or else 0
 
 	MethodEncrypted = 30 // → 1 if the node encrypts its disk, or else 0
+
+	MethodUsage = 40 // → what the node has on its disk, as JSON
 )
 
 // PresenceLimit is how long a busy member may take to answer that it is there.

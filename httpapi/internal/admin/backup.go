@@ -31,6 +31,7 @@ type Backups struct {
 		Forecast(ctx context.Context, image io.Reader, o cluster.RestoreOrder) (*fsm.Restoration, error)
 		Settings() fsm.Settings
 		BackupProtection() cluster.BackupProtection
+		CheckDownload(ctx context.Context, state *fsm.State, disk string) error
 	}
 	Name    string // of the node
 	Access  *access.Checker
@@ -49,6 +50,11 @@ func (h *Backups) Backup(w http.ResponseWriter, c *call.Call) error {
 	state, _, err := h.States.Read(w, c)
 	if err != nil {
 		return err
+	}
+	if disk := c.Header.Get(wire.HeaderDisk); disk != "" {
+		if err := h.Node.CheckDownload(c.Context(), state, disk); err != nil {
+			return err
+		}
 	}
 	download := downloadWriter{w, http.NewResponseController(w)}
 	protection := h.Node.BackupProtection()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"time"
 
 	"filippo.io/age"
@@ -74,7 +75,11 @@ func (d *download) try(ctx context.Context, c *cli.Caller) error {
 			return n, err
 		}), 0))
 	}
-	err := c.Run(ctx, func(ctx context.Context) error { return c.PlainBackup(ctx, sink, cli.ReadOptions(d.stale)...) })
+	var dir string
+	if d.path != "-" {
+		dir = filepath.Dir(d.path)
+	}
+	err := c.Run(ctx, func(ctx context.Context) error { return c.PlainBackupIn(ctx, dir, sink, cli.ReadOptions(d.stale)...) })
 	if err != nil && errors.Is(context.Cause(ctx), errStalled) {
 		d.broken = true
 		return errStalled

@@ -1,0 +1,6 @@
+//go:build !linux
+
+package diskid
+
+// Of returns no name, because only Linux can tell.
+func Of(string) string { return "" }
