@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -76,7 +75,7 @@ func (c *Client) Get(ctx context.Context, key string, options ...ReadOption) (*E
 	e := &Entry{
 		Key: key, Value: a.Body, ContentType: a.Header.Get("Content-Type"), Node: a.Header.Get(wire.HeaderNode),
 	}
-	if e.Revision, err = wire.ParseETag(strings.TrimPrefix(a.Header.Get(wire.HeaderETag), "W/")); err != nil { // a proxy may add W/
+	if e.Revision, err = wire.ParseETag(a.Header.Get(wire.HeaderETag)); err != nil {
 		return nil, fmt.Errorf("read response: %s: %w", wire.HeaderETag, err)
 	}
 	var ageMs uint64

@@ -59,7 +59,7 @@ func badHeaders() []bad {
 	put("Fence-Token", "Fence-Token: 0")
 	put("Fence-Sequence", "Fence-Token: 1", "Fence-Sequence: 0")
 	put("sequence", "Fence-Sequence: 1")
-	for _, tag := range []string{"", "5", `W/"5"`, `"5", "6"`, `"`, "**", `"*"`} {
+	for _, tag := range []string{"", "5", `W/5`, `"5-6"`, `"5", "6"`, `"`, "**", `"*"`} {
 		put("If-Match", "If-Match: "+tag)
 	}
 	for _, tag := range []string{"", `"5"`, `W/"5"`, "**"} {

@@ -248,7 +248,7 @@ func silentLeader(t *testing.T, answers int32) (address string, requests *atomic
 		if requests.Add(1) > answers {
 			panic(http.ErrAbortHandler)
 		}
-		for _, line := range []string{"Fencekv-Node: n1", "Cache-Control: no-store", "Cross-Origin-Resource-Policy: same-origin", "Fence-Outcome: applied"} {
+		for _, line := range []string{"Fencekv-Node: n1", "Cache-Control: no-store, no-transform", "Cross-Origin-Resource-Policy: same-origin", "Fence-Outcome: applied"} {
 			name, text, _ := strings.Cut(line, ": ")
 			w.Header().Set(name, text)
 		}

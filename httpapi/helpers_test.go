@@ -135,7 +135,7 @@ func (s *site) connect(ctx context.Context, target string, headers ...string) *h
 // check checks what must be true for every answer.
 func (a *answer) check(method, target string) {
 	a.t.Helper()
-	if a.header.Get(wire.HeaderNode) == "" || a.header.Get("Cache-Control") != "no-store" || a.header.Get("Cross-Origin-Resource-Policy") != "same-origin" {
+	if a.header.Get(wire.HeaderNode) == "" || a.header.Get("Cache-Control") != "no-store, no-transform" || a.header.Get("Cross-Origin-Resource-Policy") != "same-origin" {
 		a.t.Errorf("%s: headers %v", a.what, a.header)
 	}
 	mutation := method == "PUT" || method == "POST" || method == "DELETE" || method == "LOCK" || method == "UNLOCK"

@@ -91,6 +91,7 @@ func TestLayersMerge(t *testing.T) {
 		plain := s.config("")
 		equal(t, "without origins", got, plain, "Origins", "ETag")
 		equal(t, "origins that nobody asked for", nil, plain.Origins)
+		s.do("GET", twoLayers, "", "If-None-Match: "+strings.TrimSuffix(plain.ETag, `"`)+`-zstd"`).is(304, "")
 		s.do("GET", twoLayers, "", "If-None-Match: W/"+plain.ETag).is(304, "").has("ETag", plain.ETag).has(wire.HeaderStore, plain.Store)
 	})
 }

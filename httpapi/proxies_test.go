@@ -37,7 +37,7 @@ func TestIfNoneMatchOnRead(t *testing.T) {
 		s.do("PUT", "/v1/kv/k", "v").has("ETag", `"1"`)
 		for tags, status := range map[string]int{
 			`W/"1"`: 304, `"7", "1"`: 304, `,W/"a,b" ,, W/"1",`: 304, "*": 304, "\"7\"\n\"1\"": 304,
-			`W/"7"`: 200, `"7","8"`: 200, `"1-gzip"`: 200, `"01"`: 200, `""`: 200, "": 200,
+			`W/"7"`: 200, `"7","8"`: 200, `"1-gzip"`: 304, `W/"1-zstd"`: 304, `"7-gzip"`: 200, `"01"`: 200, `""`: 200, "": 200,
 			"1": 400, `"1`: 400, `w/"1"`: 400, `*, "1"`: 400, `"1"x`: 400,
 		} {
 			headers := strings.Split("If-None-Match: "+strings.ReplaceAll(tags, "\n", "\nIf-None-Match: "), "\n")
@@ -51,6 +51,18 @@ func TestIfNoneMatchOnRead(t *testing.T) {
 		}
 		s.do("GET", "/v1/kv/missing?wait=1s", "", "If-None-Match: *").fails(wire.CodeKeyNotFound)
 	})
+}
+
+// If this fails, a caller behind a proxy that compresses can't write with the ETag that it has read, or overwrites
+// a newer value with it.
+func TestRewrittenETag(t *testing.T) {
+	s := newSite(t)
+	for _, form := range []string{`W/"%d"`, `"%d-gzip"`, `"%d-zstd"`, `"%d-br"`, `W/"%d-gzip"`, `"%d-gzip-br"`} {
+		old := decode[wire.Written](s.do("PUT", "/v1/kv/k", "v").is(201, wire.Applied)).Revision
+		now := decode[wire.Written](s.do("PUT", "/v1/kv/k", "w", "If-Match: "+fmt.Sprintf(form, old)).is(200, wire.Applied)).Revision
+		s.do("PUT", "/v1/kv/k", "x", "If-Match: "+fmt.Sprintf(form, old)).fails(wire.CodeRevisionMismatch)
+		s.do("DELETE", "/v1/kv/k", "", "If-Match: "+fmt.Sprintf(form, now)).is(200, wire.Applied)
+	}
 }
 
 // addressLog is an audit log that keeps the address in its last line.

@@ -2595,7 +2595,8 @@ components:
       in: header
       description: >-
         Only if the key is at this revision, which is in quotes as in `"41"`. `*` means any
-        revision, and `"0"` that the key must not exist.
+        revision, and `"0"` that the key must not exist. `W/"41"` and `"41-gzip"` count as `"41"`,
+        because proxies that compress make those of an ETag.
       schema: {type: string}
     IfNoneMatch:
       name: If-None-Match
@@ -2687,7 +2688,7 @@ components:
       description: >-
         When the value was written or restored, for tools that can't compare ETags. It is not a
         condition, so `If-Modified-Since` always gets the value, and `If-Unmodified-Since` is
-        refused. Responses have `Cache-Control: no-store`.
+        refused. Responses have `Cache-Control: no-store, no-transform`.
 
         It comes from the leader's clock, so it can go back if that clock does. A rollback is a
         write, and a restore counts as a write of all keys.

@@ -33,16 +33,17 @@ var ErrETag = errors.New(`must be one revision in double quotes, like "12"`)
 // FormatETag returns a revision as a strong entity tag (RFC 9110, 8.8.3).
 func FormatETag(revision uint64) string { return `"` + FormatNumber(revision) + `"` }
 
-// ParseETag reads an entity tag from FormatETag. Weak tags and lists are errors, because the
-// precondition of a write is one revision.
+// ParseETag reads an entity tag from FormatETag. It may have come through a proxy that compresses, which
+// makes it W/"12" or "12-gzip". It still names the same revision. A list is an error.
 func ParseETag(s string) (uint64, error) {
-	inner, quoted := strings.CutPrefix(s, `"`)
+	inner, quoted := strings.CutPrefix(strings.TrimPrefix(s, "W/"), `"`)
 	inner, closed := strings.CutSuffix(inner, `"`)
 	if !quoted || !closed {
 		return 0, ErrETag
 	}
-	v, err := ParseNumber(inner)
-	if err != nil {
+	number, coding, _ := strings.Cut(inner, "-")
+	v, err := ParseNumber(number)
+	if err != nil || strings.Trim(coding, "-abcdefghijklmnopqrstuvwxyz") != "" {
 		return 0, ErrETag
 	}
 	return v, nil

@@ -69,7 +69,7 @@ func TestParseETag(t *testing.T) {
 	if v, err := wire.ParseETag(wire.FormatETag(12)); err != nil || v != 12 {
 		t.Errorf("%d, %v", v, err)
 	}
-	for _, s := range []string{"", "12", `"12`, `12"`, `"`, `""`, `W/"12"`, `"12", "13"`, `"012"`, `"*"`, "*", `'12'`} {
+	for _, s := range []string{"", "12", `"12`, `12"`, `"`, `""`, `W/12`, `"12-13"`, `"-gzip"`, `"12-gzip", "13-gzip"`, `"12", "13"`, `"012"`, `"*"`, "*", `'12'`} {
 		if v, err := wire.ParseETag(s); err == nil {
 			t.Errorf("ParseETag(%q) = %d", s, v)
 		}

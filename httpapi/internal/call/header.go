@@ -156,9 +156,6 @@ func (c *Call) precondition() (fsm.Condition, error) {
 	case match == "*":
 		return fsm.Condition{Exists: true}, nil
 	}
-	if strings.HasPrefix(match, "W/") {
-		return fsm.Condition{}, problem.Invalid(wire.HeaderIfMatch, "can't have a weak ETag. Send the revision without the W/ that a proxy may have added")
-	}
 	revision, err := wire.ParseETag(match)
 	if err != nil {
 		return fsm.Condition{}, problem.Invalid(wire.HeaderIfMatch, "%v, or *", err)

@@ -138,7 +138,7 @@ func SendParts(w http.ResponseWriter, body iter.Seq[[]byte]) {
 
 // Header values that many answers share. net/http copies them before it sends them.
 var (
-	NoStore      = []string{"no-store"}
+	NoStore      = []string{"no-store, no-transform"} // a proxy that compresses would change the ETag
 	VaryByCaller = []string{"Authorization"}
 	Bearer       = []string{"Bearer"}
 	NoSniff      = []string{"nosniff"}

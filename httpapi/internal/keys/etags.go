@@ -39,7 +39,7 @@ func parseKnownRevisions(header http.Header) (knownRevisions, error) {
 		if !opened || !closed || rest != "" && rest[0] != ',' {
 			return known, problem.Invalid(wire.HeaderIfNoneMatch, `must be * or a list of ETags in double quotes, like "12"`)
 		}
-		if revision, err := wire.ParseNumber(tag); err == nil {
+		if revision, err := wire.ParseETag(`"` + tag + `"`); err == nil {
 			known.listed = append(known.listed, revision)
 		}
 	}
