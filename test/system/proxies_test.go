@@ -12,12 +12,14 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/certs"
+	"github.com/fencekv/fencekv/internal/local"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
@@ -42,6 +44,23 @@ func TestClientsThatOfferAnUpgrade(t *testing.T) {
 
 // shippedFiles has each program's configuration in deploy.
 var shippedFiles = map[string]string{"nginx": "nginx/fencekv.conf", "haproxy": "haproxy/haproxy.cfg"}
+
+// If this fails, our file keeps nginx from starting beside a site that sets options of the socket.
+func TestShippedNginxBesideSite(t *testing.T) {
+	t.Parallel()
+	config, err := os.ReadFile("../../deploy/" + shippedFiles["nginx"])
+	if err != nil {
+		t.Fatal(err)
+	}
+	// Only the ports and the certificates are replaced. The usual port is that of the other site.
+	free, err := local.FreeAddresses(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	plain := regexp.MustCompile(`(?m)^.*ssl_.*$| ssl\b`).ReplaceAllString(string(config), "")
+	plain = strings.NewReplacer("listen 443", "listen LISTEN", "listen 8443", "listen "+free[0], "10.0.0.", "127.0.0.").Replace(plain)
+	startBalancer(t, "nginx", "server { listen LISTEN reuseport backlog=1024; return 204; }\n"+plain)
+}
 
 // If this fails, somebody who copies a configuration from deploy can't use a part of the API through it, or
 // loses the service with one node.
@@ -89,7 +108,7 @@ func startShipped(t *testing.T, program, file string) *shipped {
 	cluster := harness.StartProduction(t, "--allow-hosts=kv.example,127.0.0.77", "--trusted-proxies=10.0.0.0/8")
 	certify := "fencekv tls init tls --node proxy=127.0.0.77"
 	edits := []string{
-		"listen 443", "listen LISTEN", "bind :443", "bind LISTEN",
+		"listen 8443", "listen LISTEN", "bind :443", "bind LISTEN",
 		"/etc/fencekv/proxy", filepath.Join(cluster.Operator.Home, "tls/nodes/proxy"),
 	}
 	for i, n := range cluster.Nodes {

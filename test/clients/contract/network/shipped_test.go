@@ -34,7 +34,7 @@ var shippedProxies = map[string]struct {
 }{
 	"nginx": {
 		file: "nginx/fencekv.conf", clientsAtOnce: 3,
-		always:       []edit{{"listen 443", "listen LISTEN"}, {"proxy_http_version", "proxy_set_header " + headerProtocol + " $$server_protocol; $0"}},
+		always:       []edit{{"listen 8443", "listen LISTEN"}, {"proxy_http_version", "proxy_set_header " + headerProtocol + " $$server_protocol; $0"}},
 		withoutHTTP2: []edit{{" http2;", ";"}},
 		plaintext:    []edit{{"LISTEN .*", "LISTEN;"}, {".*ssl_.*", ""}, {"https:", "http:"}},
 	},
