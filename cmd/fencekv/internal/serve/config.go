@@ -296,8 +296,15 @@ func (c *serveConfig) isBehindProxy() bool {
 	if u, err := wire.ParseEndpoint(c.node.HTTPAddress); err == nil {
 		names = append(names, u.Hostname())
 	}
-	isRemote := func(host string) bool { return !server.IsLoopback(net.JoinHostPort(host, "0")) }
-	return server.IsLoopback(c.http) && (len(c.proxies) > 0 || slices.ContainsFunc(names, isRemote))
+	names = slices.DeleteFunc(names, isLocalName)
+	return server.IsLoopback(c.http) && len(c.proxies)+len(names) > 0
+}
+
+// isLocalName reports whether a client that calls host means its own machine. RFC 6761 reserves all names under
+// localhost for that.
+func isLocalName(host string) bool {
+	host = strings.ToLower(strings.TrimSuffix(host, "."))
+	return strings.HasSuffix(host, ".localhost") || server.IsLoopback(net.JoinHostPort(host, "0"))
 }
 
 // isPlainNetwork reports whether requests to url leave this machine without TLS.
