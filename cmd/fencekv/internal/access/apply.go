@@ -2,6 +2,7 @@ package access
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -43,7 +44,8 @@ func accessApplyCommand(a *accessApp) *cobra.Command {
       mappings:
         - {subject: 'system:serviceaccount:shop:bill', principal: bill}
 
-Each grant needs a prefix. The prefix '' is the whole store.
+Each grant needs a prefix. The prefix / is the whole store. Before it gives new
+rights on every key, the command asks, unless the file has '' instead of /.
 
 Principals in the file get exactly the grants that are there, and keep their
 secrets. Others stay as they are, unless you give --prune, which revokes them.
@@ -108,6 +110,9 @@ the others. See docs/setup/login.md for an issuer with groups.`,
 				if err := secrets.checkFiles(); err != nil {
 					return nil, err
 				}
+				if err := a.confirmSlashes(cmd.Context(), now, file); err != nil {
+					return nil, err
+				}
 				untried = withNewSource(now, file.Issuers)
 				if asks { // again if somebody else changes access meanwhile
 					if err := showAccessPlan(a.App, changes); err != nil {
@@ -158,6 +163,18 @@ the others. See docs/setup/login.md for an issuer with groups.`,
 	return cmd
 }
 
+// confirmSlashes asks about the rights that a file adds on the prefix /, as access grant does. A template makes that
+// prefix of "$TEAM/" if the variable is not set.
+func (a *accessApp) confirmSlashes(ctx context.Context, now *accessNow, file *accessFile) error {
+	for _, p := range file.Principals {
+		have, _ := now.principal(p.Name)
+		if err := a.confirmWholeStore(ctx, p.Name, wholeStore, file.onSlash[p.Name]&^rightsOn(have.Grants, "")); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // explainGrants says what the new or changed grants cover, where that may be a surprise.
 func (a *accessApp) explainGrants(principals []wire.Principal, changes []tree.Change) {
 	changed := map[string]bool{}
@@ -169,9 +186,9 @@ func (a *accessApp) explainGrants(principals []wire.Principal, changes []tree.Ch
 			switch {
 			case !changed[grantKey(p.Name, g)]:
 			case g.Prefix == "":
-				cli.Notef(a.App, "The grant of %s on '' covers the whole store\n", term.Printable(p.Name))
+				cli.Notef(a.App, "The grant of %s on / covers the whole store\n", term.Printable(p.Name))
 			default:
-				a.warnOfPrefix(g.Prefix, wholeStoreInFile)
+				a.warnOfPrefix(g.Prefix)
 			}
 		}
 	}
@@ -223,7 +240,7 @@ func (a *accessApp) loadAccess(path string) (*accessFile, error) {
 	if len(file.Principals)+len(file.Issuers) == 0 {
 		return nil, fmt.Errorf("%s has no principals", path)
 	}
-	names := map[string]bool{}
+	names, onSlash := map[string]bool{}, map[string]fsm.Right{}
 	for i := range file.Principals {
 		p := &file.Principals[i]
 		if names[p.Name] {
@@ -232,16 +249,20 @@ func (a *accessApp) loadAccess(path string) (*accessFile, error) {
 		names[p.Name] = true
 		var grants []wire.Grant
 		for _, g := range p.Grants {
-			rights, err := parseRights(strings.Join(g.Rights, ","), g.Prefix, wholeStoreInFile)
+			prefix := parsePrefix(g.Prefix)
+			rights, err := parseRights(strings.Join(g.Rights, ","), prefix)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %s on %q: %w", path, p.Name, g.Prefix, err)
 			}
-			grants = withRights(grants, g.Prefix, rightsOn(grants, g.Prefix)|rights)
+			if g.Prefix == wholeStore {
+				onSlash[p.Name] |= rights
+			}
+			grants = withRights(grants, prefix, rightsOn(grants, prefix)|rights)
 		}
 		p.Grants = grants
 		p.Since = p.Since.UTC().Truncate(time.Millisecond) // as the store keeps it
 	}
-	return &accessFile{file.Access, path, top}, checkIssuers(path, file.Issuers)
+	return &accessFile{file.Access, path, top, onSlash}, checkIssuers(path, file.Issuers)
 }
 
 // planAccess returns the change that makes principals those of a file. The caller me stays, and so do

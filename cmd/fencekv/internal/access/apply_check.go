@@ -19,6 +19,8 @@ type accessFile struct {
 	wire.Access
 	path string
 	top  *yaml.Node
+
+	onSlash map[string]fsm.Right // of each principal, the rights whose prefix is written as /
 }
 
 // check runs the store's validation on a change that was planned from f. The error has the name and the line.

@@ -73,7 +73,7 @@ rights on every key, the command asks. Scripts must pass --yes.`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, prefix := args[0], parsePrefix(args[1])
-			rights, err := parseRights(args[2], prefix, wholeStore)
+			rights, err := parseRights(args[2], prefix)
 			if err != nil {
 				return err
 			}
@@ -97,7 +97,7 @@ rights on every key, the command asks. Scripts must pass --yes.`,
 			if err != nil {
 				return err
 			}
-			a.warnOfPrefix(prefix, wholeStore)
+			a.warnOfPrefix(prefix)
 			if before != "" && name != fsm.Anonymous {
 				a.adviseSecret(name, before)
 			}
@@ -131,8 +131,7 @@ func (a *accessApp) adviseSecret(name, state string) {
 }
 
 // warnOfPrefix warns about a grant that covers less than most people mean: a single key, or a name with a *.
-// Whole is how the user writes the whole store.
-func (a *accessApp) warnOfPrefix(prefix, whole string) {
+func (a *accessApp) warnOfPrefix(prefix string) {
 	if strings.Contains(strings.TrimRight(prefix, "*"), "*") {
 		cli.Notef(a.App, "The * in %s is no wildcard, so the grant covers only names with a * there. Grant the rights on each prefix\n", term.Printable(prefix))
 		return
@@ -142,7 +141,7 @@ func (a *accessApp) warnOfPrefix(prefix, whole string) {
 	}
 	if strings.HasSuffix(prefix, "*") {
 		tree := prefix[:strings.LastIndexByte(prefix, '/')+1]
-		cli.Notef(a.App, "The * in %s is no wildcard. For %s, grant the rights on %s\n", term.Printable(prefix), place(tree), cmp.Or(tree, whole))
+		cli.Notef(a.App, "The * in %s is no wildcard. For %s, grant the rights on %s\n", term.Printable(prefix), place(tree), cmp.Or(tree, wholeStore))
 		return
 	}
 	cli.Notef(a.App, "The grant on %[1]s does not cover what is under %[1]s/. For that, grant the rights on %[1]s/\n", term.Printable(prefix))
@@ -159,7 +158,7 @@ func accessUngrantCommand(a *accessApp) *cobra.Command {
 			name, prefix, rights := args[0], parsePrefix(args[1]), rightsFor("")
 			if len(args) == 3 {
 				var err error
-				if rights, err = parseRights(args[2], prefix, wholeStore); err != nil {
+				if rights, err = parseRights(args[2], prefix); err != nil {
 					return err
 				}
 				if args[2] == "all" {
@@ -284,11 +283,10 @@ new grant.`,
 	return cmd
 }
 
-// parseRights parses rights on a prefix. One of them may be "all", see allRightsOn. Whole is how the user
-// writes the whole store.
-func parseRights(text, prefix, whole string) (fsm.Right, error) {
+// parseRights parses rights on a prefix. One of them may be "all", see allRightsOn.
+func parseRights(text, prefix string) (fsm.Right, error) {
 	if key := strings.TrimLeft(prefix, "/"); key != prefix {
-		return 0, fmt.Errorf("keys don't begin with a slash\nWrite %s instead of %s", cmp.Or(key, whole), term.Printable(prefix))
+		return 0, fmt.Errorf("keys don't begin with a slash\nWrite %s instead of %s", cmp.Or(key, wholeStore), term.Printable(prefix))
 	}
 	possible := rightsFor(prefix)
 	names := strings.Split(text, ",")
@@ -300,7 +298,7 @@ func parseRights(text, prefix, whole string) (fsm.Right, error) {
 		return 0, fmt.Errorf("rights %q: use all, or some of %s, with commas between", text, possible)
 	}
 	if rest := rights &^ possible; rest != 0 {
-		return 0, fmt.Errorf("%s is about the whole store\nGrant it on the prefix %s", rest, whole)
+		return 0, fmt.Errorf("%s is about the whole store\nGrant it on the prefix %s", rest, wholeStore)
 	}
 	return rights, nil
 }
