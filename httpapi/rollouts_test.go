@@ -89,23 +89,26 @@ func TestRolloutWaitsForItsConsumers(t *testing.T) {
 	f.report("sick-child", "refused", "app/web/db/")
 	f.shows("refused: sick-child=refused child=healthy layers=healthy parent=healthy")
 	f.rollOut()
-	f.shows("rolling: layers=waiting parent=waiting child=healthy")
+	f.shows("refused: sick-child=refused layers=waiting parent=waiting child=healthy")
+	counts := decode[wire.RolloutStatus](f.do("GET", "/v1/rollouts/app/web/", "").is(200, "")).Counts
+	equal(t, "failures that the rollout is not to blame for", 1, counts.Unrelated)
+	f.report("sick-child", "healthy", "app/web/db/")
 	f.report("layers", "trying", "app/web/", "shared/")
 	f.report("parent", "healthy", "app/")
 	f.txn(`{"op":"put","key":"app/other/x","value":"2"}`)
-	f.shows("rolling: layers=trying child=healthy parent=healthy")
+	f.shows("rolling: layers=trying child=healthy parent=healthy sick-child=healthy")
 	f.report("layers", "healthy", "app/web/", "shared/")
-	f.shows("healthy: child=healthy layers=healthy parent=healthy")
+	f.shows("healthy: child=healthy layers=healthy parent=healthy sick-child=healthy")
 
 	f.txn(`{"op":"put","key":"app/web/new","value":"1"}`)
 	f.report("parent", "healthy", "app/")
 	f.txn(`{"op":"delete","key":"app/web/new"}`)
-	f.shows("rolling: parent=waiting child=healthy layers=healthy")
+	f.shows("rolling: parent=waiting child=healthy layers=healthy sick-child=healthy")
 
 	first := decode[wire.RolloutStatus](f.do("GET", "/v1/rollouts/app/web/?limit=1", "").is(200, ""))
 	equal(t, "consumers within the limit", 1, len(first.Consumers))
 	first.Counts.Lagging = 0 // the wall clock of this node is far behind
-	equal(t, "counts", wire.ConsumerCounts{Healthy: 2, Waiting: 1}, first.Counts)
+	equal(t, "counts", wire.ConsumerCounts{Healthy: 3, Waiting: 1}, first.Counts)
 	f.do("GET", "/v1/rollouts/app/web", "").fails(wire.CodeInvalidRequest)
 }
 

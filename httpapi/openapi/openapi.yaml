@@ -711,7 +711,7 @@ paths:
         default: {$ref: '#/components/responses/WriteProblem'}
       x-codes:
         [lock_held, not_holder, stale_owner, revision_mismatch, schema_violation, schema_invalid,
-         schema_changed, cluster_conflict]
+         schema_changed, cluster_conflict, token_required]
 
   /v1/renew/{resource}:
     x-constant: RouteRenew
@@ -3143,7 +3143,7 @@ components:
           description: >-
             Without it, the last change is rolled back. A revision that would delete all keys of the
             tree gets `invalid_request`, unless it is the one just before the last change, or the
-            `previous` of a stuck rollout. It is required after a finished rollback in parts, and if
+            `previous` of a stuck rollout. It is required if the last change is a rollback itself, and if
             other changes lie between the parts of the last one.
         only:
           type: array

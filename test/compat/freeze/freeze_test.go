@@ -39,7 +39,8 @@ func TestFreezeData(t *testing.T) {
 
 	// A running node finishes a sweep at once, and nobody writes fast here. TestFreezeLog has snapshots with both.
 	frozen.NeedAllRecords(t, [][]byte{takeSnapshot(t, s.n)}, "sweep", "brief request record", "gap in the request records",
-		"key of request hashes", "writer of short request records", "short request records", "hashes of requests", "mark of an encrypted cluster")
+		"key of request hashes", "writer of short request records", "short request records", "hashes of requests", "mark of an encrypted cluster",
+		"place of the next audit")
 	s.n.Start()
 	s.n.AwaitReady()
 	check(t, os.WriteFile(file(frozen.BackupFile), s.send("GET", wire.RouteBackup, nil, nil).Body, 0o644))

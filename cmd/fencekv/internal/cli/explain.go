@@ -81,6 +81,7 @@ func (a *App) Explain(err error) int {
 			e.advice = a.sentCredential(e.advice)
 		case r.Code == wire.CodeForbidden:
 			e.clarifyRights()
+		case r.Code == wire.CodeTokenRequired && a.Flags.has("lease-key"): // no token helps a value that expires
 		case r.Code == wire.CodeTokenRequired && subject != "" && a.Flags.has("wait") && !isOn(a.Flags.running, "no-lock"):
 			e.advice = a.Flags.adviseLock(subject)
 		case r.Code == wire.CodeLockHeld && !a.Flags.Allows("wait"):
