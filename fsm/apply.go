@@ -123,6 +123,7 @@ func (b *Batch) run(c *Command) Decision {
 	d.WallMs = c.Stamp.WallMs
 	if d.Outcome == OutcomeRefused {
 		refused := d
+		refused.Repeated = false
 		b.signEvent(&refused)
 		b.addEvent(refused)
 	}

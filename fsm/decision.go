@@ -92,6 +92,10 @@ type Decision struct {
 	// PromisedUntilMs is the time on the cluster clock before which the request can't run again. It is 0 below
 	// Level6, in the evidence log, and if the store remembers nothing of the request.
 	PromisedUntilMs int64 `json:",omitempty"`
+
+	// Repeated says that the refusal of a condition comes from the record of an earlier copy. It only informs the
+	// caller, so it needs no level, and is neither in the evidence log nor in the frozen results.
+	Repeated bool `json:"-"`
 }
 
 // Applied tells a caller whose token is refused that its write took effect earlier.

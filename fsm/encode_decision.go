@@ -49,11 +49,14 @@ func EncodeDecision(e *codec.Encoder, d *Decision) {
 	e.String(d.Reason)
 	e.Uint(uint64(d.Right))
 	EncodeStrings(e, d.Names)
-	if d.Person != "" || d.PromisedUntilMs != 0 { // the bytes of earlier levels must stay as they are
+	if d.Person != "" || d.PromisedUntilMs != 0 || d.Repeated { // the bytes of earlier levels must stay as they are
 		e.String(string(d.Person))
 	}
-	if d.PromisedUntilMs != 0 {
+	if d.PromisedUntilMs != 0 || d.Repeated {
 		e.Int(d.PromisedUntilMs)
+	}
+	if d.Repeated {
+		e.Bool(true)
 	}
 }
 
@@ -113,6 +116,9 @@ func DecodeDecision(d *codec.Decoder) *Decision {
 	}
 	if d.More() {
 		decision.PromisedUntilMs = d.Int()
+	}
+	if d.More() {
+		decision.Repeated = d.Bool()
 	}
 	d.SkipRest()
 	return decision

@@ -335,7 +335,7 @@ func (m *model) holds(resource, id string) bool { return m.lockOf(resource, id) 
 // ownEvent adds what the command asked for.
 func (m *model) ownEvent(d fsm.Decision) {
 	d.Author, d.Person = m.authorOf(m.request.Author, m.needs...)
-	d.Reason = m.request.Reason
+	d.Reason, d.Repeated = m.request.Reason, false
 	m.event(d)
 }
 
@@ -418,9 +418,9 @@ func (m *model) replayRecord(r *fsm.Record) fsm.Decision {
 	}
 	switch r.Verdict {
 	case fsm.VerdictRevisionMismatch:
-		d.Code = fsm.RevisionMismatch
+		d.Code, d.Repeated = fsm.RevisionMismatch, true
 	case fsm.VerdictKeyNotFound:
-		d.Code = fsm.KeyNotFound
+		d.Code, d.Repeated = fsm.KeyNotFound, true
 	case fsm.VerdictSealed:
 		d.Code = fsm.Sealed
 	case fsm.VerdictSealedLate:

@@ -92,7 +92,7 @@ func (r *Record) replay() Decision {
 		d.Holder, d.Key, d.Current, d.FailedOp, d.Versions = m.Holder, m.Key, m.Current, m.FailedOp, m.Versions
 	}
 	if r.Verdict == VerdictRevisionMismatch || r.Verdict == VerdictKeyNotFound {
-		d.Outcome = OutcomeRefused
+		d.Outcome, d.Repeated = OutcomeRefused, true
 	}
 	return d
 }

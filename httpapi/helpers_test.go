@@ -160,6 +160,7 @@ func (a *answer) check(method, target string) {
 		a.t.Errorf("%s: the problem is incomplete: %+v", a.what, p)
 	}
 	want := wire.Problem{Type: wire.RouteProblems + string(p.Code), Title: info.Title, Status: info.Status, Code: p.Code, Outcome: wire.NotApplied}
+	want.Replayed = a.header.Get(wire.HeaderReplayed) == "true"
 	stoppedHalfway := strings.HasPrefix(p.Detail, "a part of the tree is rolled back")
 	if p.Code == wire.CodeOutcomeUnknown || mutation && p.Horizon != 0 || stoppedHalfway {
 		want.Outcome = wire.Unknown

@@ -50,7 +50,7 @@ func fill(v reflect.Value, n *int) {
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if name := v.Type().Field(i).Name; name != "Leased" && name != "NoPast" && name != "Kind" && name != "Origin" && name != "HasSpare" && name != "PartOf" && name != "Person" && name != "PromisedUntilMs" { // format 1 has no such values
+			if name := v.Type().Field(i).Name; name != "Leased" && name != "NoPast" && name != "Kind" && name != "Origin" && name != "HasSpare" && name != "PartOf" && name != "Person" && name != "PromisedUntilMs" && name != "Repeated" { // format 1 has no such values
 				fill(v.Field(i), n)
 			}
 		}

@@ -2752,6 +2752,7 @@ components:
         Fence-Revision: {$ref: '#/components/headers/Fence-Revision'}
         Fence-Max-Token: {$ref: '#/components/headers/Fence-Max-Token'}
         Idempotency-Key: {$ref: '#/components/headers/Idempotency-Key'}
+        Idempotency-Replayed: {$ref: '#/components/headers/Idempotency-Replayed'}
         Fence-Request-Window-Ms: {$ref: '#/components/headers/Fence-Request-Window-Ms'}
         Retry-After: {$ref: '#/components/headers/Retry-After'}
         WWW-Authenticate: {$ref: '#/components/headers/WWW-Authenticate'}
@@ -3575,6 +3576,9 @@ components:
               description: >-
                 With `unknown`, the request may have taken effect, or still may. With `applied`, this
                 copy was refused, but an earlier one took effect. The field `applied` says when.
+            replayed:
+              type: boolean
+              description: An earlier send with this request ID got this refusal. The facts are those of that time.
             field: {type: string, description: The part of the request that is wrong.}
             node: {type: string, description: The node that responded.}
 

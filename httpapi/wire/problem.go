@@ -11,6 +11,9 @@ type Problem struct {
 	Field   string  `json:"field,omitempty"` // the part of the request that is wrong
 	Facts
 	Node string `json:"node"`
+
+	// Replayed says that an earlier copy of the request got this refusal. The facts are those of that time.
+	Replayed bool `json:"replayed,omitempty"`
 }
 
 // Error returns the code and the detail, so that a *Problem is an error.

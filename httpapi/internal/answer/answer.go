@@ -275,6 +275,9 @@ func (a *Sender) SendProblem(w http.ResponseWriter, c *call.Call, err error) {
 			header[wire.HeaderOutcome] = call.Outcomes[body.Outcome]
 		}
 	}
+	if p.Replayed {
+		w.Header()[wire.HeaderReplayed] = call.Booleans[true]
+	}
 	if info.Status == http.StatusUnauthorized {
 		w.Header()["Www-Authenticate"] = call.Bearer
 	}
@@ -301,5 +304,6 @@ func (a *Sender) ProblemBody(p *problem.Problem) *wire.Problem {
 	return &wire.Problem{
 		Type: wire.RouteProblems + string(info.Code), Title: info.Title, Status: info.Status,
 		Detail: cmp.Or(p.Detail, info.Text), Code: info.Code, Outcome: outcome, Field: p.Field, Facts: p.Facts, Node: a.name,
+		Replayed: p.Replayed,
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // OfRefusal returns the problem that explains a refusal of the store. Only a full store needs sizes.
 func OfRefusal(d *fsm.Decision, sizes fsm.Sizes) *Problem {
-	p := &Problem{Code: wire.Code(d.Code), Detail: explain(d, sizes), Facts: view.Facts(d), Unknown: d.Horizon != 0}
+	p := &Problem{Code: wire.Code(d.Code), Detail: explain(d, sizes), Facts: view.Facts(d), Unknown: d.Horizon != 0, Replayed: d.Repeated}
 	if d.Limit == fsm.LimitRequests { // unlike other limits, it passes by itself, so clients should retry
 		p.Code, p.RetryAfter = wire.CodeTooManyRequests, time.Second
 	}
@@ -33,6 +33,8 @@ func explain(d *fsm.Decision, sizes fsm.Sizes) string {
 	text := refusalReason(d, sizes)
 	switch {
 	case text == "":
+	case d.Repeated:
+		text = "this request ID was refused before, and keeps that response. To try again, use a new one. At that time: " + text
 	case d.Applied != nil:
 		text += fmt.Sprintf(". This request had already taken effect, at revision %d", d.Applied.Revision)
 	case d.Horizon != 0:

@@ -22,6 +22,7 @@ type Problem struct {
 	Facts      wire.Facts
 	RetryAfter time.Duration
 	Unknown    bool // the request may have taken effect, or still may
+	Replayed   bool // an earlier copy of the request got this refusal, whose reason may have passed
 }
 
 // Error returns the code and the detail.
