@@ -1,5 +1,5 @@
 # For make campaign NAME=….
-.PHONY: first-try simulations rollouts explore histories soak fuzz planted-bugs planted-builds durability memory mysql-memory access-checks attacks expiry live-servers fleet kubelet published watchers growth comparison freeze
+.PHONY: first-try simulations rollouts timetables explore histories soak fuzz planted-bugs planted-builds durability memory mysql-memory access-checks attacks expiry live-servers fleet kubelet published watchers growth comparison freeze
 
 # The packages of the suites compat, sql, ui and modules also have real processes.
 REPEATED = $(filter-out %/network $(SEQUENTIAL),$(SYSTEM) $(PACKAGES)) ./test/compat ./test/sql ./test/ui \
@@ -26,6 +26,11 @@ rollouts: ## 2,000 stories of the model of a fleet, or SEEDS, on all cores, or J
 		failed=$$?; awk -F '\t' '$$1 == "tally" { n[$$3] += $$2; next } $$0 != "PASS" { print } \
 		END { for (what in n) printf "%6d %s\n", n[what], what | "sort -k 2" }' bin/rollouts.log; exit $$failed
 	@echo 'all $(or $(SEEDS),2000) seeds passed'
+
+timetables: ## stories of a fleet with a fixed timetable, 10 seeds of each kind, or SEEDS; prints broken instance-seconds, and how good writes arrive. bin/timetables.log has each story
+	$(GO) test -c -o bin/timetables.test ./cmd/fencekv
+	@GOGC=400 bin/timetables.test -test.run '^TestTimetables$$' -model.timetables $(or $(SEEDS),10) >bin/timetables.log 2>&1; \
+		failed=$$?; grep -v '^story ' bin/timetables.log; exit $$failed
 
 explore: ## every history of small stores, as long as an hour allows; DEPTH=4 for short ones only
 	GOGC=400 $(GO) test ./fsm -run EveryShortHistory -count=1 -v -timeout 24h -args $(if $(DEPTH),-explore.depth=$(DEPTH),-explore.time=$(or $(TIME),12m))

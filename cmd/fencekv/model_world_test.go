@@ -39,6 +39,8 @@ import (
 //	model_flapping_test.go    drawn values and accidents that fail only some health checks
 //	model_canary_test.go      drawn edits, rollbacks and restores of services with a health check, and the checks for them
 //	model_outcomes_test.go    the checks that know only what happens to the services
+//	model_timetable_test.go   drawn stories whose events are fixed beforehand, to compare builds
+//	model_figures_test.go     what those stories cost the services
 
 const sharedLayer = "cfg/defaults/"
 
