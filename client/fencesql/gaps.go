@@ -15,6 +15,21 @@ const gapOfOldGuard = `SELECT CASE WHEN EXISTS (SELECT FROM pg_trigger WHERE pos
 	THEN 'The guard is outdated, and ignores --per-transaction. Run fencekv postgres repair.'
 	WHEN $2::boolean THEN 'A pooler mixes up names. Protect the tables again, with --per-transaction.' ELSE '' END`
 
+// checkTriggers refuses a lock whose table would accept late writes. A check that can't run proves nothing, so
+// it is no reason to refuse.
+func (db guarded) checkTriggers(ctx context.Context, lock string) error {
+	if pgcheck.Skipped(ctx) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, tryTimeout)
+	defer cancel()
+	refusal, err := pgcheck.CheckTriggers(ctx, db.DB, lock)
+	if err != nil {
+		logs.WarnContext(ctx, "fencekv: the tables could not be checked", "lock", lock, "reason", err)
+	}
+	return refusal
+}
+
 // logGaps warns of the ways around the guard. The lock works without this check. It returns
 // whether one of them is a pooler that mixes up names.
 func (db guarded) logGaps(ctx context.Context, lock string) (mixesNames bool) {

@@ -51,7 +51,8 @@ const homeQuery = `SELECT coalesce((SELECT quote_ident(nspname) || '.' FROM pg_p
 // Until the token is retired or the lease ends, it looks twice a second for older holders that block
 // this one, and ends their sessions. Leave a connection of each pool free for that.
 //
-// It logs the gaps of each guard as warnings, with package slog.
+// It registers nothing if a table of the lock has lost its trigger, and the role can't restore it. It
+// logs the other gaps of each guard as warnings, with package slog.
 //
 // With pgx, get a *sql.DB from stdlib.OpenDBFromPool.
 func Register(ctx context.Context, store *client.Client, lease *client.Lease, databases ...*sql.DB) (*Registration, error) {
@@ -61,6 +62,11 @@ func Register(ctx context.Context, store *client.Client, lease *client.Lease, da
 	storeID, err := store.StoreID(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("ask for the ID of the store: %w", err)
+	}
+	for i, pool := range databases {
+		if refusal := (guarded{DB: pool}).checkTriggers(ctx, lease.Resource()); refusal != nil {
+			return nil, inDatabase(i, len(databases), refusal)
+		}
 	}
 	held, stop := context.WithCancel(lease.Context())
 	r := &Registration{lease: lease, stop: stop}
@@ -78,13 +84,18 @@ func Register(ctx context.Context, store *client.Client, lease *client.Lease, da
 		}
 		if err != nil {
 			_ = r.Retire(ctx) // if this fails, it leaves a token that nobody uses
-			if len(databases) > 1 {
-				err = fmt.Errorf("database %d of %d: %w", i+1, len(databases), err)
-			}
-			return nil, err
+			return nil, inDatabase(i, len(databases), err)
 		}
 	}
 	return r, nil
+}
+
+// inDatabase says which database an error is about, if there are several.
+func inDatabase(index, count int, err error) error {
+	if count == 1 {
+		return err
+	}
+	return fmt.Errorf("database %d of %d: %w", index+1, count, err)
 }
 
 func (db *guarded) register(ctx context.Context, lease *client.Lease, storeID string) (point string, err error) {

@@ -1,5 +1,5 @@
-// Package pgcheck finds out whether a token in an application_name is safe on the way to a PostgreSQL
-// database. The Go client and the command line share it.
+// Package pgcheck finds out whether the tables of a PostgreSQL database still have their guard, and whether a
+// token in an application_name is safe on the way there. The Go client and the command line share it.
 package pgcheck
 
 import (

@@ -1,10 +1,12 @@
 package sql_test
 
 import (
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/fencekv/fencekv/client/fencesql"
 	"github.com/fencekv/fencekv/cmd/fencekv/pgguard"
 )
 
@@ -113,27 +115,85 @@ func TestOpenTableIsRefused(t *testing.T) {
 	s.owner.expect(noToken, update)
 }
 
+// checkOpenTables changes the table reports in several ways. Each time, it has a client register with the role
+// other, and compares that with the command. The role needs its rights on the fences first.
+func (s *stage) checkOpenTables(register func(refused bool)) {
+	const replace = `DROP TABLE reports; CREATE TABLE reports (body text)`
+	const fence = `SELECT coalesce(max(max_token), 0) FROM fencekv_fences WHERE resource = '` + daily + `'`
+	for _, c := range []struct {
+		change  string
+		refused bool
+	}{
+		{`SELECT`, false},
+		{`ALTER TABLE reports DISABLE TRIGGER USER; GRANT TRIGGER ON reports TO other`, true},
+		{replace, true},
+		{`GRANT TRIGGER ON reports TO other`, false},
+		{pgguard.Rule{Lock: daily, Warn: true}.Protect("reports") + replace, false},
+		{pgguard.Protect("others", "reports") + replace + `; CREATE TABLE notes ();` + pgguard.Protect(daily, "notes"), false},
+	} {
+		s.owner.must(c.change)
+		before := s.owner.read(fence)
+		register(c.refused)
+		if registered := s.owner.read(fence) != before; registered == c.refused {
+			s.t.Errorf("after %.80q, a token was registered: %t", c.change, registered)
+		}
+		if c.refused {
+			s.locked(s.as("other"), 125, acceptsLateWrites, "true")
+		} else {
+			s.locked(s.as("other"), 0, "", "true")
+		}
+	}
+}
+
+const acceptsLateWrites = "reports would accept late writes"
+
 // If this fails, Java starts a job on a table that accepts late writes, or refuses one that the command starts.
 func TestJavaRefusesOpenTable(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
-	const replace = `DROP TABLE reports; CREATE TABLE reports (body text)`
 	s.owner.must(`GRANT ALL ON fencekv_fences TO other`)
 	w := javaStart(s, javaURL(s.as("other")))
-	for _, c := range []struct{ change, state string }{
-		{`SELECT`, accepted},
-		{`ALTER TABLE reports DISABLE TRIGGER USER; GRANT TRIGGER ON reports TO other`, "FK412"},
-		{replace, "FK412"},
-		{`GRANT TRIGGER ON reports TO other`, accepted},
-		{pgguard.Rule{Lock: daily, Warn: true}.Protect("reports") + replace, accepted},
-		{pgguard.Protect("others", "reports") + replace + `; CREATE TABLE notes ();` + pgguard.Protect(daily, "notes"), accepted},
-	} {
-		s.owner.must(c.change)
-		w.expect("checkNewPool", c.state)
-		code := 125
-		if c.state == accepted {
-			code = 0
+	s.checkOpenTables(func(refused bool) {
+		if refused {
+			w.expect("checkNewPool", "FK412")
+		} else {
+			w.expect("checkNewPool", accepted)
 		}
-		s.locked(s.as("other"), code, "", "true")
-	}
+	})
+}
+
+// If this fails, Go starts a job on a table that accepts late writes, or refuses one that the command starts.
+func TestGoRefusesOpenTable(t *testing.T) {
+	t.Parallel()
+	s := newStage(t)
+	s.owner.must(`GRANT ALL ON fencekv_fences TO other`)
+	pool := openSQL(t, "pgx", s.as("other").url())
+	pool.SetMaxOpenConns(1)
+	s.checkOpenTables(func(refused bool) {
+		lease := takeLock(t, s.store, daily)
+		registration, err := fencesql.Register(t.Context(), s.store, lease, pool)
+		if refused {
+			checkHas(t, fmt.Sprint(err), acceptsLateWrites)
+		} else {
+			check(t, err)
+			check(t, registration.Retire(t.Context()))
+		}
+		check(t, lease.Release(t.Context()))
+	})
+}
+
+// If this fails, Python starts a job on a table that accepts late writes, or refuses one that the command starts.
+func TestPythonRefusesOpenTable(t *testing.T) {
+	t.Parallel()
+	drivers["psycopg2"].skipIfMissing(t)
+	s := newStage(t)
+	s.owner.must(`GRANT ALL ON fencekv_fences TO other`)
+	s.checkOpenTables(func(refused bool) {
+		output, _ := s.command(s.as("other"), "PYTHONPATH=../../clients/python/src", python, "-B", "testdata/hold.py").CombinedOutput()
+		if refused {
+			checkHas(t, string(output), "Error: "+acceptsLateWrites)
+		} else {
+			checkHas(t, string(output), "RUNS")
+		}
+	})
 }

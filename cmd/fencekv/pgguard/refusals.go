@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/fencekv/fencekv/internal/pgcheck"
 )
 
 // CheckRule refuses a rule that a pooler on the way to the database is proven to defeat. A check that
@@ -27,14 +29,17 @@ func (d *Database) CheckRule(ctx context.Context, r Rule) error {
 // CheckHolder refuses a holder of the lock if one of its tables is proven to accept other writers. Pass the
 // result of [Database.FindLeak] if the holder shows its token as a name, and otherwise NoLeak.
 func (d *Database) CheckHolder(ctx context.Context, lock string, leak Leak) error {
-	var trustsNames, lacksTrigger sql.NullString
-	err := d.queryCatalog(ctx, "exposed", []any{lock}, &trustsNames, &lacksTrigger)
+	refusal, err := pgcheck.CheckTriggers(ctx, d.DB, lock)
+	if refusal != nil {
+		return refusal
+	}
+	var trustsNames sql.NullString
+	if err == nil && leak != NoLeak {
+		err = d.queryCatalog(ctx, "exposed", []any{lock}, &trustsNames)
+	}
 	switch {
 	case err != nil:
 		d.warn("the tables could not be checked: " + err.Error())
-	case lacksTrigger.Valid:
-		return fmt.Errorf("%s would accept late writes, because its trigger is missing or disabled, and this role can't restore it\n"+
-			"Run fencekv postgres repair as its owner. If your jobs replace the table, run that as a superuser", lacksTrigger.String)
 	case trustsNames.Valid && leak == ProvenLeak:
 		return fmt.Errorf("a pooler would pass the token on to clients that have no application_name or reset it, so they could change %s\n%s",
 			trustsNames.String, leakAdvice)

@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/fencekv/fencekv/internal/pgcheck"
 )
 
 // Status says what the guard of a database covers.
@@ -77,16 +79,7 @@ func (d *Database) readCatalog(ctx context.Context, lock string, mixesNames bool
 
 // queryCatalog runs the query in a file, which returns one row.
 func (d *Database) queryCatalog(ctx context.Context, file string, args []any, results ...any) error {
-	tx, err := d.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	defer tx.Rollback()
-	// The planner overestimates the query, and would compile it for seconds.
-	if _, err := tx.ExecContext(ctx, `SELECT set_config('jit', 'off', true) WHERE current_setting('jit', true) = 'on'`); err != nil {
-		return err
-	}
-	return tx.QueryRowContext(ctx, expand(source(file)), args...).Scan(results...)
+	return pgcheck.QueryCatalog(ctx, d.DB, expand(source(file)), args, results...)
 }
 
 // readFence adds what fencekv_fences says about a table.

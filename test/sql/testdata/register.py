@@ -67,7 +67,7 @@ class Register(unittest.TestCase):
             return psycopg2.connect("", connection_factory=Pooled)
 
         with self.kv.lock(LOCK, ttl=3600) as lease, postgres.register(lease, borrow):
-            for _ in range(2):  # to register, and to look for older holders
+            for _ in range(4):  # for the tables, the token, the gaps, and older holders
                 self.assertTrue(borrowed.acquire(timeout=60))
             borrow().close()
 

@@ -19,7 +19,7 @@ from typing import Any
 from . import _fork, _log
 from ._async import AsyncLease
 from ._call import Call
-from ._errors import LeaseLostError
+from ._errors import Error, LeaseLostError
 from ._jobs import Job, in_new_thread
 from ._lease import Lease
 
@@ -48,6 +48,26 @@ _GAP_OF_OLD_GUARD = """SELECT CASE WHEN EXISTS (SELECT FROM pg_trigger
     WHEN %s THEN 'A pooler mixes up names. Protect the tables again, with --per-transaction.'
     ELSE '' END"""
 
+# Names a table of the lock whose trigger is missing or disabled, if this role may not restore it.
+# Like the command line, it reads only the catalog, and so works with every guard.
+_OPEN_TABLE = """SELECT min(c.oid::regclass::text)
+    FROM pg_proc saved, json_to_recordset(nullif(split_part(prosrc, '$rules$', 2), '')::json)
+        AS r(schema name, name name, rule text[])
+      JOIN pg_namespace n ON nspname = r.schema
+      JOIN pg_class c ON relnamespace = n.oid AND relname = r.name AND relkind IN ('r', 'p', 'f')
+    WHERE saved.proname = 'fencekv_saved_rules' AND rule[1] = %s
+      AND rule[2] IS DISTINCT FROM 'warn' AND NOT pg_has_role(relowner, 'USAGE')
+      AND NOT coalesce((
+        SELECT bool_or(tgenabled IN ('O', 'A')) FROM pg_trigger JOIN pg_proc p ON p.oid = tgfoid
+        WHERE tgrelid = c.oid AND tgtype & 1 = 0
+          AND p.proname IN ('fencekv_guard', 'fencekv_lenient_guard')
+      ), has_table_privilege(c.oid, 'TRIGGER'))"""
+
+# The planner overestimates queries of the catalog, and would compile them for seconds.
+_PREPARE_FOR_CATALOG = """SELECT set_config('jit', 'off', true),
+    set_config('statement_timeout', '5s', true),
+    set_config('idle_in_transaction_session_timeout', '5s', true)"""
+
 
 def register(lease: Lease | AsyncLease, *connect: Callable[[], Any]) -> Registration:
     """Do for this program what `fencekv lock --postgres` does for a command.
@@ -67,7 +87,9 @@ def register(lease: Lease | AsyncLease, *connect: Callable[[], Any]) -> Registra
             psycopg. If a connection breaks, the function is called again.
 
     Raises:
-        LeaseLostError: A database has seen a newer holder. Other errors are those of the driver.
+        LeaseLostError: A database has seen a newer holder.
+        Error: A table of the lock has lost its trigger, and the role can't restore it. Nothing was
+            registered. Other errors are those of the driver.
     """
     if not connect or not all(map(callable, connect)):
         raise TypeError("register needs a function for each database\nPass lambda: connect(url).")
@@ -87,6 +109,8 @@ class Registration:
     def __enter__(self) -> str:
         lease = self._lease
         self._ended.clear()
+        for connect in self._databases:
+            self._check_triggers(connect)
         mixes_names = False
         try:
             for connect in self._databases:
@@ -144,6 +168,28 @@ class Registration:
                 if attempt == _TRIES or not _may_pass(error):
                     raise
             time.sleep(attempt / 10)
+
+    def _check_triggers(self, connect: Callable[[], Any]) -> None:
+        """Refuse a lock whose table would accept late writes."""
+        try:
+            with closing(connect()) as connection:
+                connection.autocommit = False
+                try:
+                    cursor = connection.cursor()
+                    cursor.execute(_PREPARE_FOR_CATALOG)
+                    cursor.execute(_OPEN_TABLE, (self._lease.resource,))
+                    table = _fetch_value(cursor)
+                finally:
+                    connection.rollback()
+        except Exception as error:  # that proves nothing, so it is no reason to refuse
+            _log.warning("the tables of %r could not be checked: %s", self._lease.resource, error)
+            return
+        if table:
+            raise Error(
+                f"{table} would accept late writes, because its trigger is missing or disabled, "
+                "and this role can't restore it\nRun fencekv postgres repair as its owner. "
+                "If your jobs replace the table, run that as a superuser."
+            )
 
     def _log_gaps(self, connect: Callable[[], Any]) -> bool:
         """Warn of the ways around the guard, and return whether a pooler mixes up names."""
