@@ -3,6 +3,7 @@ package redact
 import (
 	"bytes"
 	"iter"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -32,8 +33,8 @@ var (
 		`do[por]_v1_|hv[sb]\.|fkv_\w{12}|dapi[\da-f]{32}|(?:key|token)-[\da-f]{32}|AIza[\w-]{20}|A[KS]IA[A-Z\d]{16}|SG\.[\w-]{16}|eyJ[\w-]+\.[\w-]+\.)`)
 	// publicText is random, and is meant to be seen: certificates, public keys, digests and embedded images.
 	publicText = pattern(`-----BEGIN [A-Z\d ]*(?:CERTIFICATE|PUBLIC KEY|CRL|PARAMETERS)[A-Z ]*-----(?:[\w\s+/=\\]*)-----END|` +
-		`\b(?:ssh-(?:rsa|ed25519)|ecdsa-sha2-\w+) AAAA[\w+/=]+|\bage1[a-z\d]{58}|\bpk_(?:live|test)_\w+|\b(?i:sha-?\d{1,3})[-:/=][\w+/=]+|\bdata:(?:image|font)/[\w.+-]+;base64,[\w+/=]+`)
-	publicHints = []string{"-----BEGIN", " AAAA", "age1", "pk_", "sha", "SHA", "data:"}
+		`\b(?:ssh-(?:rsa|ed25519)|ecdsa-sha2-\w+) AAAA[\w+/=]+|\bage1[a-z\d]{58}|\b(?:pk_live_|pk_test_|price_1)\w+|\b(?i:sha-?\d{1,3})[-:/=][\w+/=]+|\bdata:(?:image|font)/[\w.+-]+;base64,[\w+/=]+`)
+	publicHints = []string{"-----BEGIN", " AAAA", "age1", "pk_", "price_", "sha", "SHA", "data:"}
 
 	isUUID = pattern(`(?i)^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$`)
 	isULID = pattern(`^0[\dA-HJKMNP-TV-Z]{25}$`)
@@ -41,15 +42,17 @@ var (
 	isDotted = pattern(`^[a-z\d_.*-]+\.[a-z]{2,12}\d?$`)
 	// isGenerated matches a password with punctuation, which would otherwise fall into short words.
 	isGenerated = pattern(`^[\w!#$%^&*()@?~+=.-]{16,128}$`)
+	isLine      = pattern(`^[ -~]{24,128}$`)
 	// endOfWebhook matches the last segment of a service's webhook, which can be too short for a look.
 	endOfWebhook = pattern(`(?://hooks\.[\w.-]+(?:/[\w-]+){2,}?|/webhooks/\d+)/([\w-]*[A-Z\d][\w-]*)/?(?:$|[\s"'?])`)
 )
 
 // findByLook returns the words of a value that look like credentials.
 func findByLook(key string, value []byte) (spans []Span) {
-	if isGeneratedPassword(bytes.TrimSpace(value)) && roleOf(key) != public {
+	if isGeneratedPassword(roleOf(key), bytes.TrimSpace(value)) {
 		return []Span{{End: len(value), ByLook: true}}
 	}
+	spans = findShortPassword(key, value)
 	text := withoutPublicText(value)
 	s := surroundings{key: []byte(key), text: text, known: roles{}}
 	for w := range wordsOf(text) {
@@ -65,15 +68,49 @@ func findByLook(key string, value []byte) (spans []Span) {
 	return spans
 }
 
-func isGeneratedPassword(text []byte) bool {
-	if !bytes.ContainsAny(text, "!#$^&*?") || !isGenerated().Match(text) {
+// shortPasswords have too few characters for a look, and names that settings have too. So they need both a name and
+// a form.
+var shortPasswords = []struct{ name, value func() *regexp.Regexp }{
+	{pattern(`(?:^|[_/])pin$`), pattern(`^(\d{4,12})\s*$`)},
+	{ // user:password, but no URL and no host with a port
+		pattern(`(?:^|[_/])(?:auth|login|user_?info)$`),
+		pattern(`^[\w.@+-]+:(\d{6,}|\d*[^\s\d/]\S*)\s*$`),
+	},
+}
+
+func findShortPassword(key string, value []byte) []Span {
+	name := inSnakeCase(key)
+	for _, p := range shortPasswords {
+		if !p.name().MatchString(name) {
+			continue
+		}
+		if at := p.value().FindSubmatchIndex(value); at != nil {
+			return []Span{{Start: at[2], End: at[3], ByLook: true}}
+		}
+	}
+	return nil
+}
+
+func isGeneratedPassword(r role, text []byte) bool {
+	if r == public || !bytes.ContainsAny(text, "!#$^&*?") {
 		return false
+	}
+	if !isGenerated().Match(text) {
+		// Patterns and templates have brackets and spaces too, so those count only where a name suggests a credential.
+		return r >= suggestive && isLine().Match(text) && isScrambled(text)
 	}
 	joined := bytes.Join(bytes.FieldsFunc(text, isOutsideRun), nil)
 	if measure(joined).isMixed() {
 		return lookOfRun(joined) != ordinary
 	}
 	return bytes.ContainsAny(text, "!#^") && lookOfRun(joined) == random // but no query or formula
+}
+
+// isScrambled reports whether text has many different characters, and no words.
+func isScrambled(text []byte) bool {
+	distinct := len(slices.Compact(slices.Sorted(slices.Values(text))))
+	m := measure(text)
+	return 2*distinct > len(text) && m.isMixed() && 3*m.inWords < m.upper+m.lower
 }
 
 // withoutPublicText returns a value with spaces in place of its public text.
@@ -172,7 +209,7 @@ func (s surroundings) roleOf(w word) role {
 	if string(w.address) == "//" && isUserInfo().Match(s.text[w.end:min(len(s.text), w.end+maxAddress)]) {
 		return suggestive
 	}
-	if containsAny(bytes.ToLower(w.address), "hook", "ping.", "/ping/") {
+	if containsAny(bytes.ToLower(w.address), "hook", "ping.", "/ping/", "/push/") {
 		return suggestive
 	}
 	start := w.start - len(w.address)
@@ -247,7 +284,7 @@ func lookOfRun(run []byte) look {
 	switch {
 	case isLong && isScattered, isLong && m.pieces >= 8:
 		return random
-	case isLong, isScattered, m.pieces >= 4:
+	case len(run) >= minRandom, isScattered, m.pieces >= 4:
 		return ambiguous
 	}
 	return ordinary

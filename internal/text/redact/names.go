@@ -22,21 +22,25 @@ const maxName = 48
 
 // The patterns for names see them in lower case, with an underscore between their words.
 const (
-	passwordWords = `pass_?(?:word|wd|phrase)s?`
+	passwordWords = `pass_?(?:word|wd|phrase|code)s?`
 	shortPassword = `(?:^|[^a-z]|db|api|require|store|key|bind|root|ssh)(?:pass|pwd|pw)`
 	// These kinds make a key a credential, unlike a sort key or a cache key.
 	keyWords    = `(?:api|access|secret|private|signing|encryption|master|license|account|auth|shared|webhook|hmac|jwt)[_/]?keys?`
 	secretWords = `secrets?|token|credentials?|` + keyWords
-	qualifiers  = `(?:[_/]?(?:\d+|old|new|next|previous|current|primary|secondary|prod|production|staging|dev|test|ro|rw|base|base64|b64|hash|value))*$`
+	// These are credentials only as the last words of a name.
+	otherSecrets = `(?:^|[_/])(?:psk|creds|salt|pepper|mnemonic|(?:seed|recovery)_phrase|api_hash|snmp[_/]community|(?:erlang|release)[_/]cookie)`
+	qualifiers   = `(?:[_/]?(?:\d+|old|new|next|previous|current|primary|secondary|prod|production|staging|dev|test|ro|rw|base|base64|b64|hash|value))*$`
 )
 
 var (
 	endsInPassword   = pattern(passwordWords + qualifiers)
-	endsInCredential = pattern(`(?:` + shortPassword + `|` + secretWords + `|authorization|app_?key|(?:basic_?|master)auth|(?:^|[_/])psk)` + qualifiers +
+	endsInCredential = pattern(`(?:` + shortPassword + `|` + secretWords + `|authorization|app_?key|(?:basic_?|master)auth|` + otherSecrets + `)` + qualifiers +
 		`|(?:passwords|api_?keys)/[^/]+$`)
-	// namesNoCredential has the names that only end like one: a directive of nginx, or the name of a Kubernetes Secret.
-	namesNoCredential = pattern(`(?:(?:proxy|cgi|wsgi|grpc|memcached|first|second|single|two|multi|render)_pass|(?:pull|existing)_?secrets?)` + qualifiers)
-	namesFeature      = pattern(`(?:^|[_/])(?:reset|forgot|change|require|allow|show|enable|use|is|has)_(?:password|token|credentials)$`)
+	// namesNoCredential has the names that only end like one: a directive of nginx, the name of a Kubernetes Secret, or
+	// a token of a language model.
+	namesNoCredential = pattern(`(?:(?:proxy|cgi|wsgi|grpc|memcached|first|second|single|two|multi|render)_pass|(?:pull|existing|tls)_?secrets?|` +
+		`(?:^|[_/])(?:bos|eos|pad|unk)_token)` + qualifiers)
+	namesFeature = pattern(`(?:^|[_/])(?:reset|forgot|change|require|allow|show|enable|use|is|has|csrf|xsrf)_(?:password|token|credentials)$`)
 
 	// In db_password_replica, the last word only says whose password it is. In db_password_file, it describes one.
 	qualifiesPassword = pattern(`[^/]_(?:` + passwordWords + `|pass|pwd)_[^/]+$`)
@@ -47,12 +51,12 @@ var (
 		`length|size|min|max|ttl|age|timeout|expiry|expiration|lifetime|days|seconds|cost|rounds|limit|count|attempts|through)s?(?:_|$)`)
 
 	namesPublic = pattern(`(?:^|[_/])(?:(?:id|uuid|guid|commit|sha|sha\d+|md5|h1|digest|checksum|hash|etag|fingerprint|thumbprint|integrity|revision|rev|` +
-		`version|tag|ref|image|release|build|name|arn|bucket|object|account|tenant|audience|zone|pubkey)s?|` +
-		`(?:public|pub|publishable|site|host|cache|partition|sort|routing|idempotency|kms|object|s3)_keys?)(?:/\d+)?$|` +
+		`version|tag|ref|image|release|build|name|arn|bucket|object|tenant|audience|zone|pubkey)s?|` +
+		`(?:public|pub|publishable|site|host|cache|partition|sort|idempotency|kms|object)_keys?)(?:/\d+)?$|` +
 		`(?:checksum|digest|fingerprint)s?/[^/]+$`)
 	namesSecretID   = pattern(`(?:secret|session)_?id$`)
 	suggestsASecret = pattern(`(?:^|[_/])(?:auth|sig|signature|salt|pepper|seed|dsn|cookie|session|sid|bearer|pat|licen[sc]e|ping)(?:[_/]|$)|` +
-		`(?:keys?|hooks?|secrets?|tokens?|credentials?|pass|password)(?:[_/]|$)`)
+		`(?:keys?|hooks?|secrets?|tokens?|credentials?|pass|password)(?:[_/]|$)|(?:^|[_/])(?:api|oauth|login|headers?)(?:/\d+)?$`)
 )
 
 // roleOf judges the name of a key or a setting. Its end says the most, so password_file and max_tokens are no passwords.
@@ -123,7 +127,7 @@ var (
 	isDuration = pattern(`^(?:(?:\d{1,8}(?:\.\d+)? ?(?:[nuµm]?s|[mhdwy]|(?:sec|second|min|minute|hour|day|week|month|year)s?))+|P(?:\d+[YMWD])*T?(?:\d+[DHMS])+)$`)
 	// isReference matches what says where a password is: a variable, a template, a path, a URL or a name in a vault.
 	isReference = pattern(`^(?:\$\{[\w.]+(?::?-|:?\?[^}]*)?\}|\$\(\w+\)|\$[A-Z]+(?:_[A-Z]+)+|\$?\{\{[^{}"']*\}\}|(?:~|\.\.?)?(?:/[a-z_.-]+(?:/[a-z\d_.-]*)*)|` +
-		`(?:https?|file)://\S+|arn:aws:\S+)$`)
+		`[\w./-]*/[\w.-]+\.(?:json|pem|key|p8|p12|pfx|jks)|\$http_[a-z_]+|(?:https?|file|op)://\S+|arn:aws:\S+)$`)
 	// isAlgorithm matches names such as RS256 and argon2id, which aren't plain words.
 	isAlgorithm = pattern(`(?i)^(?:[ehpr]s|sha|aes|md|argon|pbkdf|base|utf|oauth|v)-?\d{1,3}[a-z]{0,2}$`)
 	isPlainText = pattern(`^\pL[\pL .,!?:_/-]*$`)
