@@ -30,13 +30,17 @@ const plainVariable = "fencekv_curl_is_plain"
 
 var isElaborate = lazy.Regexp("[^|]\\|[^|]|[`\n]|\\$\\(")
 
+// hidesCalls matches a script in which the word curl may be something else. It defines a function of that name, or has
+// several lines, which could be a here-document.
+var hidesCalls = lazy.Regexp(`\bcurl\s*\(|\b(?:function|alias)\s+curl\b|\n.`)
+
 // callWrapper is a command that takes the name or the path of curl, and then its arguments.
 const callWrapper = `/bin/sh -c "$` + wrapperVariable + `" `
 
 // curlCommand matches curl where a command begins, and has its name in the second group. It also matches quoted text,
 // to skip that.
-var curlCommand = lazy.Regexp(`'[^']*'|"(?:\\.|[^"\\])*"|\\.|` +
-	`((?:^|[;&|(\n])\s*(?:(?:[!{]|if|then|else|do|exec|command|env|timeout|-[^vV]\S*|\d\S*|\w+=\S*)\s+)*)((?:[\w./${}~-]*/)?curl)[ \t]+[^\s(]`)
+var curlCommand = lazy.Regexp(`'[^']*'|"(?:\\.|[^"\\])*"|\\(?s:.)|` +
+	`((?:^|[;&|(\n])\s*(?:(?:[!{]|if|then|else|do|exec|command|env|timeout|nice|-[^vV]\S*|\d\S*|\w+=\S*)\s+)*)((?:[\w./${}~-]*/)?curl)[ \t]+[^\s(]`)
 
 // Check is Shell for a script that asks whether a service works. In Run, its curl fails on a status of 400 or more,
 // unless the script reads the response.
@@ -49,7 +53,8 @@ func Check(script string, args ...string) Command {
 // wrapCurl returns the command of a check with the wrapper in place. The caller removes its Scratch.
 func wrapCurl(c Command) Command {
 	dir := makeCurlDirectory(os.TempDir(), "/dev/shm") // a container whose root is read-only may still have the latter
-	script := wrapCurlCommands(c.Argv[2], dir != "")
+	// A check can replace PATH, so its own calls are wrapped as well, wherever that is safe.
+	script := wrapCurlCommands(c.Argv[2], dir != "" && hidesCalls().MatchString(c.Argv[2]))
 	if dir != "" {
 		script = "PATH=" + shell.Word(dir) + ":$PATH; " + script
 	}
@@ -66,14 +71,14 @@ func wrapCurl(c Command) Command {
 	return c
 }
 
-// wrapCurlCommands wraps the calls that PATH doesn't lead to the wrapper: those with a path, or else all.
-func wrapCurlCommands(script string, isOnPath bool) string {
+// wrapCurlCommands wraps the calls of curl in a script. With onlyPaths, it leaves those to PATH that have just the name.
+func wrapCurlCommands(script string, onlyPaths bool) string {
 	for _, match := range slices.Backward(curlCommand().FindAllStringSubmatchIndex(script, -1)) {
 		from, to := match[4], match[5]
 		if from < 0 { // quoted text
 			continue
 		}
-		if !isOnPath || script[from:to] != "curl" {
+		if !onlyPaths || script[from:to] != "curl" {
 			script = script[:from] + callWrapper + script[from:]
 		}
 	}

@@ -2,6 +2,10 @@
 # Runs the curl that $0 names, so that it fails on a status of 400 or more, unless the check reads the response.
 # Descriptor 9 is the output of the whole check.
 
+# The curl that this wrapper starts can be the wrapper on PATH.
+test -z "${fencekv_curl_is_wrapped-}" || exec "$0" "$@"
+export fencekv_curl_is_wrapped=1
+
 # shellcheck disable=SC3013 # every shell has -ef
 output_is() { test "$1" /dev/fd/1 && ! test /dev/fd/1 -ef /dev/fd/9; }
 

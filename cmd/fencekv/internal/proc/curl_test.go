@@ -20,6 +20,7 @@ func TestCurlWithoutDirectory(t *testing.T) {
 		`command -v curl >/dev/null && test -x /usr/bin/curl -a -f ready`,
 		`ssh host "true && curl localhost"`,
 		`docker exec web curl localhost`,
+		"docker exec web \\\n  /usr/bin/curl localhost",
 		`curl () { wget $1; }`,
 	} {
 		wrapped := wrapCurlCommands(strings.ReplaceAll(marked, "@", ""), false)
