@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,9 +22,9 @@ const AdvisedNumber = "git log -1 --format=%ct"
 type Commit struct {
 	ID string
 
-	number       uint64 // of the run
-	time         time.Time
-	shallowCount uint64 // of the commits in a shallow clone; 0 in a complete one
+	number  uint64 // of the run
+	time    time.Time
+	shallow []string // ID and its ancestors in a shallow clone; empty in a complete one
 }
 
 // beginsWithDate matches numbers such as 20260701, 202627 and 260701. Those name the runs of a scheduled job, whose
@@ -50,7 +50,7 @@ func FindCommit(ctx context.Context, a *cli.App, number uint64) Commit {
 	case beginsWithDate().MatchString(fmt.Sprint(number)):
 		return Commit{}
 	case git("rev-parse", "--is-shallow-repository") == "true":
-		commit.shallowCount, _ = strconv.ParseUint(git("rev-list", "--count", "HEAD", "--"), 10, 64)
+		commit.shallow = strings.Fields(git("rev-list", "HEAD", "--"))
 	}
 	return commit
 }
@@ -60,7 +60,7 @@ func (c Commit) isNumberedByTime() bool { return int64(c.number) == c.time.Unix(
 // CheckShallow refuses a number that comes from counting the commits of a shallow clone. That count stops at the
 // clone's depth. Once the record of lock has a commit, package jobs notices a number that doesn't rise.
 func (c Commit) CheckShallow(ctx context.Context, kv *client.Client, lock string) error {
-	if c.shallowCount == 0 {
+	if len(c.shallow) == 0 {
 		return nil
 	}
 	var newest jobs.Run
@@ -68,11 +68,10 @@ func (c Commit) CheckShallow(ctx context.Context, kv *client.Client, lock string
 	if record, err := jobs.Parse(value); err == nil {
 		newest = record.Newest
 	}
-	// A counter of CI passes the depth on its way up.
-	if newest.Commit != "" && c.number >= newest.Number {
+	if newest.Commit != "" && c.continues(newest) {
 		return nil
 	}
-	if c.number == c.shallowCount {
+	if c.number == uint64(len(c.shallow)) {
 		if readErr != nil {
 			return readErr
 		}
@@ -85,6 +84,15 @@ func (c Commit) CheckShallow(ctx context.Context, kv *client.Client, lock string
 		return fmt.Errorf("run %d had started before commit %.12s was made\n%s", c.number, c.ID, c.adviceOnRepeat())
 	}
 	return nil
+}
+
+// continues reports whether the run repeats the number of newest, or has a higher one and no older commit. So a counter
+// of CI can pass the depth on its way up. A higher number alone isn't enough, because merges raise the count for a while.
+func (c Commit) continues(newest jobs.Run) bool {
+	if c.number <= newest.Number {
+		return c.number == newest.Number
+	}
+	return slices.Contains(c.shallow, newest.Commit) || c.time.After(newest.StartedAt)
 }
 
 // Explain adds advice to an error which says that another commit has the number. It returns other errors as they are.
