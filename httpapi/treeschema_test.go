@@ -143,9 +143,12 @@ func TestTreeSchemaAndRights(t *testing.T) {
 	g.as("ops", "PUT", "/v1/kv/other/url", "db://app:old@db").is(201, wire.Applied)
 	g.as("ops", "PUT", "/v1/kv/other/url", "db://db").is(200, wire.Applied)
 	g.as("ops", "PUT", "/v1/kv/other/per_token", "5").is(201, wire.Applied)
-	found = decode[wire.WriteOnly](g.as("ops", "POST", "/v1/write-only", `{"keys":["app/free/next_token","other/url","other/per_token","other/password"]}`))
+	g.as("ops", "PUT", "/v1/kv/other/db_password", "").is(201, wire.Applied)
+	g.as("ops", "PUT", "/v1/kv/other/note", "").is(201, wire.Applied)
+	found = decode[wire.WriteOnly](g.as("ops", "POST", "/v1/write-only",
+		`{"keys":["app/free/next_token","other/url","other/per_token","other/password","other/db_password","other/note"]}`))
 	equal(t, "shown", []string{"app/free/next_token"}, found.Shown)
-	equal(t, "passwords", []string{"other/url", "other/password"}, found.Passwords)
+	equal(t, "passwords", []string{"other/url", "other/password", "other/db_password"}, found.Passwords)
 	g.as("web", "POST", "/v1/write-only", `{"keys":["app/bill/file"]}`).fails(wire.CodeForbidden)
 
 	const guess = `{"keys":["pins/a"],"valueBase64":"MQ=="}`

@@ -29,7 +29,8 @@ func sortByMask(state *fsm.State, who fsm.Who, keys []string, marks map[string]b
 		case e == nil || !state.Allows(who, fsm.RightRead, key): // the answer must say nothing about such a value
 			isPassword = redact.NamesPassword(key)
 		default: // views show earlier versions, too
-			isPassword = hasPassword(e.Now) || slices.ContainsFunc(e.Earlier, hasPassword)
+			isPlaceholder := len(e.Now.Data) == 0 && redact.NamesPassword(key) // its next value will be a password
+			isPassword = isPlaceholder || hasPassword(e.Now) || slices.ContainsFunc(e.Earlier, hasPassword)
 		}
 		if isPassword {
 			answer.Passwords = append(answer.Passwords, key)
