@@ -224,7 +224,7 @@ func (r *treeRollback) show(ctx context.Context, plan *client.RollbackPlan) erro
 func (r *treeRollback) addValues(ctx context.Context, plan *client.RollbackPlan) error {
 	compared := map[string]wire.KeyDiff{}
 	// Ask in this direction, because plan.To can be 0, which means now as the end of a diff.
-	diff, err := r.caller.Diff(ctx, r.prefix, plan.To, plan.StoreRevision, client.Values(), client.IncludeLeased(false))
+	diff, err := r.caller.Diff(ctx, r.prefix, plan.To, plan.StoreRevision, client.Values())
 	if err == nil {
 		for _, k := range diff.Keys {
 			compared[k.Key] = k

@@ -83,7 +83,7 @@ func (p *Plan) readPasswords(ctx context.Context) (concealed, error) {
 }
 
 func (r pastReader) readChanges(ctx context.Context, options ...client.ReadOption) (*client.Changes, error) {
-	options = append([]client.ReadOption{client.Limit(wire.MaxPage), client.IncludeLeased(false)}, options...)
+	options = append([]client.ReadOption{client.Limit(wire.MaxPage)}, options...)
 	return r.plan.client.Changes(ctx, r.plan.Have.Prefix, options...)
 }
 

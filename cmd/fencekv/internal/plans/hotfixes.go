@@ -63,7 +63,7 @@ func NoteHotfixesOfRollback(ctx context.Context, a *cli.App, c *client.Client, p
 	if len(plan.Keys) == 0 {
 		return
 	}
-	history, err := c.Changes(ctx, prefix, client.Limit(searchedChanges), client.IncludeLeased(false))
+	history, err := c.Changes(ctx, prefix, client.Limit(searchedChanges))
 	if err != nil {
 		return
 	}

@@ -48,7 +48,7 @@ func (p *Plan) checkCurrentExcept(ctx context.Context, requestID string) error {
 // PredictAbort returns what AfterAbort will return once the change of a revision is undone. It only serves to find
 // refusals early. If the store can't tell, it returns p.
 func (p *Plan) PredictAbort(ctx context.Context, revision uint64) (*Plan, error) {
-	undone, err := p.client.Diff(ctx, p.Have.Prefix, revision-1, revision, client.Values(), client.IncludeLeased(false))
+	undone, err := p.client.Diff(ctx, p.Have.Prefix, revision-1, revision, client.Values())
 	if client.CodeOf(err) == wire.CodeCompacted { // the abort needs the past of fewer keys, and refuses by itself
 		return p, nil
 	}
