@@ -117,6 +117,18 @@ func (a *App) CheckTTL(ctx context.Context, c *Caller, key string) error {
 		term.Printable(key), withoutLock))
 }
 
+// CheckResult refuses a put with a TTL over the lasting value of key if fencekv locks require covers it. No token
+// helps, because that put takes a fresh one.
+func (a *App) CheckResult(ctx context.Context, c *Caller, key string) error {
+	found, err := c.fencing(ctx, key)
+	if err != nil || !found.Required {
+		return err
+	}
+	return unfencedError(fmt.Sprintf("%s requires a token, so --ttl can't replace its lasting value. Nothing was changed\n"+
+		"Use another key, or first delete this one under its lock:\n  %s -- %s",
+		term.Printable(key), a.Flags.Suggest("lock", key), a.Flags.Suggest("delete", key)))
+}
+
 // CheckRequired refuses a command without a token if fencekv locks require covers key. It is for commands that
 // have work to do before the store could refuse them.
 func (a *App) CheckRequired(ctx context.Context, c *Caller, key string) error {

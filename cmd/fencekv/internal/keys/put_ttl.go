@@ -79,8 +79,8 @@ func checkMayExpire(ctx context.Context, a *cli.App, c *cli.Caller, key string) 
 	if err != nil || e == nil || e.Deleted || e.Leased {
 		return err
 	}
-	if !isSetting(ctx, c, e) {
-		return a.CheckRequired(ctx, c, key)
+	if err := a.CheckResult(ctx, c, key); err != nil || !isSetting(ctx, c, e) {
+		return err
 	}
 	return fmt.Errorf("%s is a setting, and --ttl would remove it from the configuration at once. Nothing was changed\n"+
 		"Leave out --ttl, or use another key. If it is no longer a setting, delete it first:\n  %s", term.Printable(key), a.Flags.Suggest("delete", key))
