@@ -59,6 +59,7 @@ type balancedInstance struct {
 	program atomic.Pointer[fakeProgram]
 	starts  atomic.Int64
 	missing atomic.Bool
+	dislike atomic.Pointer[string] // a mode that fails --health only here
 
 	isUsed bool      // by the load balancer
 	agreed time.Time // when the endpoint last agreed with isUsed
@@ -240,7 +241,11 @@ func (i *balancedInstance) LookPath(name string) (string, error) {
 // Run is --check or --health.
 func (i *balancedInstance) Run(_ context.Context, c proc.Command) error {
 	p := i.program.Load()
-	isSick := p.mode == "sick" && slices.Contains(c.Argv, "health")
+	isBad := p.mode == "sick"
+	if mode := i.dislike.Load(); mode != nil {
+		isBad = p.mode == *mode
+	}
+	isSick := isBad && slices.Contains(c.Argv, "health")
 	if isSick || !p.listens() || i.fleet.outage.Load() {
 		return errors.New("it doesn't work")
 	}

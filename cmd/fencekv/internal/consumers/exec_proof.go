@@ -9,8 +9,8 @@ import (
 )
 
 // proof makes a restarted process pass --health, if the one before it did. Otherwise a program that starts slowly
-// would get requests too early, and the next instance would leave before this one is back. After a process that
-// failed the check, nothing is owed, so an outage takes nobody out of the load balancer.
+// would get requests too early, and the next instance would leave before this one is back. An instance that
+// was ready while it failed the check owes nothing, so an outage takes nobody out of the load balancer.
 //
 // Only one goroutine may use it.
 type proof struct {
@@ -18,6 +18,10 @@ type proof struct {
 	began   *client.Tree     // the newest keys at the restart
 	check   healthCheck      // runs from the end of the start until the first pass
 	timeout <-chan time.Time // fires after --healthy-within; nil unless the state is owedInTurn
+
+	// A process that needs much longer than the last one counts as failing, and no longer as starting.
+	becomesLate <-chan time.Time
+	isLate      bool
 }
 
 type proofState int
@@ -33,7 +37,7 @@ func (p *proof) isRunning() bool { return p.check.result != nil }
 // stop ends the check. The next process owes what this one did.
 func (p *proof) stop() {
 	p.check.stop()
-	p.timeout = nil
+	p.timeout, p.becomesLate, p.isLate = nil, nil, false
 }
 
 // endStart is for a process that has passed --healthy-after and --check, or doesn't need to.
@@ -53,6 +57,8 @@ func (r *rollout) endStart() {
 		return
 	}
 	r.proof.timeout = time.After(r.reporter.HealthyWithin())
+	began, lastTook := r.cfg.StartTimes()
+	r.proof.becomesLate = time.After(time.Until(began.Add(lastTook * 3 / 2)))
 }
 
 // endProof takes the first pass of --health.
@@ -68,15 +74,17 @@ func (r *rollout) timeOutProof(time.Time) {
 	r.stopWaitingForProof()
 }
 
-// isPassedOver reports whether the instance is a failing canary for which the store no longer waits. Others then need
-// its turn, for values that somebody has accepted, or for a correction in stages.
+// isPassedOver reports whether others need the turn of this failing instance. That is so if the store holds a newer
+// write back from it, which may be the correction, or if somebody has accepted the values that it tries as the canary.
 func (r *rollout) isPassedOver() bool {
-	isFailingCanary := r.onTrial() && r.proof.began.Canary && !r.cfg.PassesHealth()
-	if r.proof.timeout == nil || !isFailingCanary {
+	if r.proof.timeout == nil || r.cfg.PassesHealth() {
 		return false
 	}
-	isAccepted := !r.seen.Canary && r.newest.same(r.running)
-	return isAccepted || len(r.seen.Held) > len(r.proof.began.Held)
+	isCanary := r.onTrial() && r.proof.began.Canary
+	if len(r.seen.Held) > len(r.proof.began.Held) {
+		return isCanary || r.proof.isLate
+	}
+	return isCanary && !r.seen.Canary && r.newest.same(r.running)
 }
 
 // stopWaitingForProof reverts nothing. The check may fail for an outage that has begun during the restart.

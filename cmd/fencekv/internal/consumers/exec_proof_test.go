@@ -35,6 +35,15 @@ func TestSlowStart(t *testing.T) {
 			f.pass(2 * time.Minute)
 			f.expectSmooth("newer", 5)
 		},
+		"a second good change comes while the second instance starts": func(f *balancedFleet) {
+			first := f.beginDrain("new")
+			f.await(func(i *balancedInstance) bool { return i == first && i.isReady() })
+			f.await(func(i *balancedInstance) bool { return i != first && i.starts.Load() == 2 })
+			f.pass(15 * time.Second)
+			f.put("newer")
+			f.pass(3 * time.Minute)
+			f.expectSmooth("newer", 6)
+		},
 		"a crash after --healthy-after brings the old values back": func(f *balancedFleet) {
 			f.put("late-crash")
 			f.expectSmooth("old", 2)
@@ -95,5 +104,26 @@ func TestTurnAllowsForLastStart(t *testing.T) {
 		f.put("new")
 		f.pass(4 * time.Minute)
 		f.expectSmooth("new", 3)
+	})
+}
+
+// If this fails, a correction waits for a minute behind an instance that its canary hasn't warned of.
+func TestCorrectionPassesFailingInstance(t *testing.T) {
+	withFleet(t, 3, 1, func(f *balancedFleet) {
+		canary := f.beginDrain("new")
+		for _, i := range f.instances {
+			if i != canary {
+				i.dislike.Store(new("new"))
+			}
+		}
+		failing := f.await(func(i *balancedInstance) bool { return i != canary && i.starts.Load() == 2 })
+		f.pass(3 * startTime)
+		f.put("corrected")
+		f.pass(testDrain + 2*time.Second)
+		if mode := canary.program.Load().mode; mode != "corrected" {
+			f.Errorf("one drain after the correction, the canary has %q, and the failing instance %q", mode, failing.program.Load().mode)
+		}
+		f.pass(4 * time.Minute)
+		f.expect("corrected", 5)
 	})
 }

@@ -242,6 +242,7 @@ func (r *rollout) idle() []event {
 		on(r.staysUp, func(time.Time) { r.hasWorked = true }),
 		on(r.warmUp.result, r.endWarmUp),
 		on(r.proof.check.result, r.endProof),
+		on(r.proof.becomesLate, func(time.Time) { r.proof.isLate = true }),
 		on(r.proof.timeout, r.timeOutProof),
 		on(r.drain.noticed, r.drain.notice),
 		on(r.drain.reportsDue, func(time.Time) { r.drain.reportsDue = nil }),

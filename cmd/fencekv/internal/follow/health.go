@@ -30,6 +30,9 @@ type healthFlags struct {
 
 	failures atomic.Int64 // of the check, since its last pass
 	passes   atomic.Bool  // the last check of this process has passed
+
+	awaitedSince atomic.Pointer[time.Time] // the start of this process; nil once it has passed
+	lastStart    atomic.Int64              // the time that the last process needed for its first pass
 }
 
 func (h *healthFlags) define(cmd *cobra.Command) {
@@ -72,6 +75,24 @@ func (f *ConsumerFlags) PassesHealth() bool { return f.health.passes.Load() }
 func (f *ConsumerFlags) ForgetHealthResults() {
 	f.health.failures.Store(0)
 	f.health.passes.Store(false)
+	f.health.awaitedSince.Store(new(time.Now()))
+}
+
+// StartTimes returns when a process that has yet to pass --health began, and how long the last one needed for that.
+func (f *ConsumerFlags) StartTimes() (began time.Time, lastTook time.Duration) {
+	began = time.Now()
+	if since := f.health.awaitedSince.Load(); since != nil {
+		began = *since
+	}
+	return began, time.Duration(f.health.lastStart.Load())
+}
+
+func (h *healthFlags) notePass() {
+	h.failures.Store(0)
+	h.passes.Store(true)
+	if since := h.awaitedSince.Swap(nil); since != nil {
+		h.lastStart.Store(int64(time.Since(*since)))
+	}
 }
 
 // AwaitHealthPass runs --health with the variables of env until it passes. It fails only if ctx ends.
@@ -83,7 +104,7 @@ func (f *ConsumerFlags) AwaitHealthPass(ctx context.Context, a *cli.App, env []s
 		_, err := f.health.target.Run(limited, a.Host, env)
 		cancel()
 		if err == nil {
-			f.health.passes.Store(true)
+			f.health.notePass()
 			return nil
 		}
 		pause := time.Second
@@ -112,10 +133,10 @@ func (f *ConsumerFlags) PrepareHealthCheck(a *cli.App, secrets *masking.Values, 
 		if errors.Is(ctx.Err(), context.Canceled) { // a change or a shutdown has begun
 			return err
 		}
-		h.passes.Store(err == nil)
 		if err == nil {
-			h.failures.Store(0)
+			h.notePass()
 		} else {
+			h.passes.Store(false)
 			h.failures.Add(1)
 		}
 		switch {
