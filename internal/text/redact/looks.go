@@ -30,7 +30,7 @@ const (
 var (
 	// issuedToken needn't know every issuer, because most tokens also look random.
 	issuedToken = pattern(`^(?:[sr]k_(?:live|test)_|whsec_|gh[pousr]_|github_pat_|gl(?:pat|rt|dt)-|xox[a-z]-|xapp-|sk-(?:proj|ant|live)-|shp(?:at|ss)_|` +
-		`do[por]_v1_|hv[sb]\.|fkv_\w{12}|dapi[\da-f]{32}|(?:key|token)-[\da-f]{32}|AIza[\w-]{20}|A[KS]IA[A-Z\d]{16}|SG\.[\w-]{16}|eyJ[\w-]+\.[\w-]+\.)`)
+		`do[por]_v1_|hv[sb]\.|fkv_\w{12}|dapi[\da-f]{32}|(?:key|token|sdk)-[\da-f-]{32}|AIza[\w-]{20}|A[KS]IA[A-Z\d]{16}|SG\.[\w-]{16}|eyJ[\w-]+\.[\w-]+\.)`)
 	// publicText is random, and is meant to be seen: certificates, public keys, digests and embedded images.
 	publicText = pattern(`-----BEGIN [A-Z\d ]*(?:CERTIFICATE|PUBLIC KEY|CRL|PARAMETERS)[A-Z ]*-----(?:[\w\s+/=\\]*)-----END|` +
 		`\b(?:ssh-(?:rsa|ed25519)|ecdsa-sha2-\w+) AAAA[\w+/=]+|\bage1[a-z\d]{58}|\b(?:pk_live_|pk_test_|price_1)\w+|\b(?i:sha-?\d{1,3})[-:/=][\w+/=]+|\bdata:(?:image|font)/[\w.+-]+;base64,[\w+/=]+`)
@@ -38,11 +38,13 @@ var (
 
 	isUUID = pattern(`(?i)^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$`)
 	isULID = pattern(`^0[\dA-HJKMNP-TV-Z]{25}$`)
+	// isGrouped matches a key that is meant to be typed, such as that of a license.
+	isGrouped = pattern(`^[A-Za-z\d]{4,6}(?:-[A-Za-z\d]{4,6}){3,}$`)
 	// isDotted matches the name of a host or a file.
 	isDotted = pattern(`^[a-z\d_.*-]+\.[a-z]{2,12}\d?$`)
 	// isGenerated matches a password with punctuation, which would otherwise fall into short words.
-	isGenerated = pattern(`^[\w!#$%^&*()@?~+=.-]{16,128}$`)
-	isLine      = pattern(`^[ -~]{24,128}$`)
+	isGenerated = pattern(`^[\w!#$%^&*()@?~+=.-]{10,128}$`)
+	isLine      = pattern(`^[ -~]{32,128}$`)
 	// endOfWebhook matches the last segment of a service's webhook, which can be too short for a look.
 	endOfWebhook = pattern(`(?://hooks\.[\w.-]+(?:/[\w-]+){2,}?|/webhooks/\d+)/([\w-]*[A-Z\d][\w-]*)/?(?:$|[\s"'?])`)
 )
@@ -250,6 +252,9 @@ func lookOf(text []byte) look {
 		return ambiguous
 	}
 	found, mixed := ordinary, 0
+	if isGrouped().Match(text) && !measure(text).isWords() {
+		found = ambiguous
+	}
 	for run := range bytes.FieldsFuncSeq(text, isOutsideRun) {
 		found = max(found, lookOfRun(run))
 		if m := measure(run); m.isMixed() && m.pieces > 1 && !m.isWords() { // punctuation can cut a token into short runs

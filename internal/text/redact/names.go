@@ -22,10 +22,10 @@ const maxName = 48
 
 // The patterns for names see them in lower case, with an underscore between their words.
 const (
-	passwordWords = `pass_?(?:word|wd|phrase|code)s?`
-	shortPassword = `(?:^|[^a-z]|db|api|require|store|key|bind|root|ssh)(?:pass|pwd|pw)`
+	passwordWords = `pass_?(?:wor[dt]|wd|phrase|code)s?`
+	shortPassword = `pass|pwd|(?:^|[^a-z]|db|api|store|key|bind|root|admin|ssh)pw`
 	// These kinds make a key a credential, unlike a sort key or a cache key.
-	keyWords    = `(?:api|access|secret|private|signing|encryption|master|license|account|auth|shared|webhook|hmac|jwt)[_/]?keys?`
+	keyWords    = `(?:api|access|secret|private|signing|encryption|master|license|account|auth|shared|webhook|hmac|jwt|cookie|session)[_/]?keys?`
 	secretWords = `secrets?|token|credentials?|` + keyWords
 	// These are credentials only as the last words of a name.
 	otherSecrets = `(?:^|[_/])(?:psk|creds|salt|pepper|mnemonic|(?:seed|recovery)_phrase|api_hash|snmp[_/]community|(?:erlang|release)[_/]cookie)`
@@ -36,10 +36,10 @@ var (
 	endsInPassword   = pattern(passwordWords + qualifiers)
 	endsInCredential = pattern(`(?:` + shortPassword + `|` + secretWords + `|authorization|app_?key|(?:basic_?|master)auth|` + otherSecrets + `)` + qualifiers +
 		`|(?:passwords|api_?keys)/[^/]+$`)
-	// namesNoCredential has the names that only end like one: a directive of nginx, the name of a Kubernetes Secret, or
-	// a token of a language model.
+	// namesNoCredential has the names that only end like one: a word such as bypass, a directive of nginx, the name
+	// of a Kubernetes Secret, or a token of a language model.
 	namesNoCredential = pattern(`(?:(?:proxy|cgi|wsgi|grpc|memcached|first|second|single|two|multi|render)_pass|(?:pull|existing|tls)_?secrets?|` +
-		`(?:^|[_/])(?:bos|eos|pad|unk)_token)` + qualifiers)
+		`(?:by|com|over|low|high|band|multi|proxy|render)pass|(?:^|[_/])(?:bos|eos|pad|unk)_token)` + qualifiers)
 	namesFeature = pattern(`(?:^|[_/])(?:reset|forgot|change|require|allow|show|enable|use|is|has|csrf|xsrf)_(?:password|token|credentials)$`)
 
 	// In db_password_replica, the last word only says whose password it is. In db_password_file, it describes one.
@@ -129,7 +129,7 @@ var (
 	isReference = pattern(`^(?:\$\{[\w.]+(?::?-|:?\?[^}]*)?\}|\$\(\w+\)|\$[A-Z]+(?:_[A-Z]+)+|\$?\{\{[^{}"']*\}\}|(?:~|\.\.?)?(?:/[a-z_.-]+(?:/[a-z\d_.-]*)*)|` +
 		`[\w./-]*/[\w.-]+\.(?:json|pem|key|p8|p12|pfx|jks)|\$http_[a-z_]+|(?:https?|file|op)://\S+|arn:aws:\S+)$`)
 	// isAlgorithm matches names such as RS256 and argon2id, which aren't plain words.
-	isAlgorithm = pattern(`(?i)^(?:[ehpr]s|sha|aes|md|argon|pbkdf|base|utf|oauth|v)-?\d{1,3}[a-z]{0,2}$`)
+	isAlgorithm = pattern(`(?i)^(?:[ehpr]s|sha|aes|md|argon|pbkdf|base|utf|oauth|v)-?\d{1,3}(?:[a-z]{0,2}|(?:alpha|beta)\d)$`)
 	isPlainText = pattern(`^\pL[\pL .,!?:_/-]*$`)
 )
 

@@ -47,6 +47,7 @@ var forms = []form{
 		hints: []string{"@"}, role: password,
 		pattern: pattern(`://[^\s:/@"']*:((?:[^\s/"@]*@)*[^\s/"@]+|[^\s"@\d/][^\s"@]*)@[\w\[/$]`),
 	},
+	{hints: []string{"@"}, role: password, pattern: pattern(`^[\w.-]+:([^\s/]+)@[\w.-]+:\d{2,5}\s*$`)}, // the same without a scheme
 	{ // the connection strings of Go's MySQL driver and of Oracle
 		hints: []string{"@tcp(", "@unix(", "jdbc:oracle:"}, role: password,
 		pattern: pattern(`(?:^|[\s"'=])[^\s:/@"'=]*:([^\s"]+)@(?:tcp|unix)\(|jdbc:oracle:\w+:\w+/([^\s@]+)@`),
