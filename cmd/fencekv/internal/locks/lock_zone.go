@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,6 +28,8 @@ func localZone() (*time.Location, error) {
 	switch {
 	case name == "Local": // only Go has that name
 		return nil, errNoZone
+	case slices.Contains([]string{"UTC", "GMT", "Z"}, strings.ToUpper(name)): // in any spelling, these mean what they get
+		return time.UTC, nil
 	case strings.HasPrefix(name, "/"):
 		return zoneOfFile(name)
 	}

@@ -18,6 +18,8 @@ func TestLocalZone(t *testing.T) {
 	for value, want := range map[string]string{ // the offsets in January and July
 		"":                            "+0000 +0000",
 		":":                           "+0000 +0000",
+		"utc":                         "+0000 +0000",
+		"Z":                           "+0000 +0000",
 		"UTC0":                        "+0000 +0000",
 		"UTC+2":                       "-0200 -0200",
 		"Europe/Berlin":               "+0100 +0200",
