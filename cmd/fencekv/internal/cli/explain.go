@@ -9,6 +9,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/text/lazy"
 	"github.com/fencekv/fencekv/internal/text/shell"
@@ -84,6 +85,7 @@ func (a *App) Explain(err error) int {
 		case r.Code == wire.CodeTokenRequired && a.Flags.has("lease-key"): // no token helps a value that expires
 		case r.Code == wire.CodeTokenRequired && subject != "" && a.Flags.has("wait") && !isOn(a.Flags.running, "no-lock"):
 			e.advice = a.Flags.adviseLock(subject)
+		case r.Code == wire.CodeLockHeld && fsm.IsEndless(r.RemainingMs): // the node's advice fits every command
 		case r.Code == wire.CodeLockHeld && !a.Flags.Allows("wait"):
 			e.advice = "Try again later. If the holder is stuck, use fencekv locks revoke."
 		case r.Code == wire.CodeStaleOwner && subject != "": // without --resource, the reader needs a right on the whole store
