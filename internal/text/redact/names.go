@@ -29,7 +29,7 @@ const (
 	secretWords = `secrets?|token|credentials?|` + keyWords
 	// These are credentials only as the last words of a name.
 	otherSecrets = `(?:^|[_/])(?:psk|creds|salt|pepper|mnemonic|(?:seed|recovery)_phrase|api_hash|snmp[_/]community|(?:erlang|release)[_/]cookie)`
-	qualifiers   = `(?:[_/]?(?:\d+|old|new|next|previous|current|primary|secondary|prod|production|staging|dev|test|ro|rw|base|base64|b64|hash|value))*$`
+	qualifiers   = `(?:[_/]?(?:\d+|old|new|next|previous|current|primary|secondary|prod|production|staging|dev|test|ro|rw|admin|root|db|eu|us|base|base64|b64|hash|value))*$`
 )
 
 var (
@@ -48,7 +48,8 @@ var (
 	describes         = pattern(`(?:pass[a-z]*|pwd|secret|token|credential|key)s?_(?:[^/]*_)?(?:file|path|dir|url|uri|endpoint|host|name|id|ref|arn|key|env|var|` +
 		`field|header|param|attribute|column|type|format|mode|method|policy|alg|algorithm|encoder|encoding|encryption|hasher|scheme|provider|source|` +
 		`store|backend|manager|command|cmd|regex|pattern|prefix|label|prompt|hint|text|message|subject|template|issuer|audience|scope|version|` +
-		`length|size|min|max|ttl|age|timeout|expiry|expiration|lifetime|days|seconds|cost|rounds|limit|count|attempts|through)s?(?:_|$)`)
+		`length|size|min|max|ttl|age|timeout|expiry|expiration|lifetime|days|seconds|cost|rounds|limit|count|attempts|through|` +
+		`rotation|reset|enabled|filter)s?(?:_|$)`)
 
 	namesPublic = pattern(`(?:^|[_/])(?:(?:id|uuid|guid|commit|sha|sha\d+|md5|h1|digest|checksum|hash|etag|fingerprint|thumbprint|integrity|revision|rev|` +
 		`version|tag|ref|image|release|build|name|arn|bucket|object|tenant|audience|zone|pubkey)s?|` +

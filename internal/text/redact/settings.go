@@ -47,7 +47,11 @@ var forms = []form{
 		hints: []string{"@"}, role: password,
 		pattern: pattern(`://[^\s:/@"']*:((?:[^\s/"@]*@)*[^\s/"@]+|[^\s"@\d/][^\s"@]*)@[\w\[/$]`),
 	},
-	{hints: []string{"@"}, role: password, pattern: pattern(`^[\w.-]+:([^\s/]+)@[\w.-]+:\d{2,5}\s*$`)}, // the same without a scheme
+	{ // a password that begins like a port and a path, in the URL of a database or a broker
+		hints: []string{"@"}, role: password,
+		pattern: pattern(`\b(?:postgres|mysql|mariadb|redis|mongodb|amqp)[\w+]*://[^\s:/@"']*:(\d+/[^\s"@?]*)@\w`),
+	},
+	{hints: []string{"@"}, role: password, pattern: pattern(`^[\w.-]+:([^\s/]+)@[\w.-]+:\d{2,5}\s*$`)}, // user:password@host:port
 	{ // the connection strings of Go's MySQL driver and of Oracle
 		hints: []string{"@tcp(", "@unix(", "jdbc:oracle:"}, role: password,
 		pattern: pattern(`(?:^|[\s"'=])[^\s:/@"'=]*:([^\s"]+)@(?:tcp|unix)\(|jdbc:oracle:\w+:\w+/([^\s@]+)@`),
