@@ -77,7 +77,7 @@ func TestReplyOfNextBuild(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	reply = append(reply, 0) // an empty Person, which is left out only while it is the last field
+	reply = append(reply, 0, 0, 0) // Person, PromisedUntilMs and Repeated, which are left out while they are empty and last
 	if d, err := decodeReply(append(reply, "a new field"...)); err != nil || d.Code != "gilded" {
 		t.Errorf("%+v, %v", d, err)
 	}

@@ -255,7 +255,8 @@ func (g groups) routes() []route {
 		{"/v1/backup", "", []endpoint{
 			{
 				method: "GET", serve: g.backups.Backup, needs: onStore(fsm.RightBackup), traits: call.ReturnsValues,
-				params: []string{"consistency"},
+				params:  []string{"consistency"},
+				headers: []string{"Fence-Disk"},
 			},
 		}},
 		{"/v1/restore", "", []endpoint{

@@ -28,6 +28,26 @@ var breaks = []intendedBreak{
 		names:     []string{"field *.onlyStops", "json onlyStops", "go ./httpapi/wire.Trials.OnlyStops: removed"},
 	},
 	{
+		changelog: "Read `skipsIdleBakes`",
+		names:     []string{"json skipsIdleBakes"},
+	},
+	{
+		changelog: "Your listener counted on getting no call after its own failure",
+		edits: []edit{
+			{"client/test/liveconfig_test.go", "\t\t\tconfig.Load().Close()\n", "if s.Mode == \"last\" { config.Load().Close() }\n"},
+			{"clients/python/tests/test_config.py", "SystemExit(1)\n            config.close()", "SystemExit(1)\n            if value[\"n\"] == 3: config.close()"},
+			{"test/clients/javascript/config.js", `if (n === 2) throw new RangeError("no");`, `if (n === 2) throw new RangeError("no"); if (n === 1) return;`},
+		},
+	},
+	{
+		changelog: "Files were refused although their usual readers agree on them",
+		edits: []edit{
+			{"client/tree/parse_test.go", `{"a=1,\\\n", "f.properties:1: is cut off"},`, ""},
+			{"client/tree/tree_test.go", `\n0x10]`, `\n010]`},
+			{"client/tree/tree_test.go", `C:\\path`, `C:\\bin`},
+		},
+	},
+	{
 		changelog: "Still had `FENCEKV_COMPAT` set",
 		names:     []string{"variable FENCEKV_COMPAT"},
 	},
@@ -36,6 +56,8 @@ var breaks = []intendedBreak{
 // privateEdits adapt the release's tests where they know more than a program may: internals of a
 // client, or the words of a message. They must change nothing that the manual promises.
 var privateEdits = []edit{
+	// Python needs no such import any more. If this helper differed from today's, all tests would run twice.
+	{"clients/python/tests/clocks.py", "from __future__ import annotations\n\n", ""},
 	// Programs must accept the fields and values that a release adds. Its own tests don't.
 	{"test/kit/apicheck/check.go", "if Exempt(r.Method) {", "if true {"},
 	{"test/kit/harness/client.go", "d.DisallowUnknownFields()", ""},

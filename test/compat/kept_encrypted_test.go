@@ -73,7 +73,7 @@ func writeEncryptedBackups(d *desk) {
 func useEncryptedBackups(d *desk) {
 	d.fencekv("verify", "copies", "--encryption-key-file", "data.key")
 	d.refused("age1", d.binary, "verify", "store.fksnap.age", "--encryption-key-file", "data.key")
-	d.start()
+	d.start("--encryption-key-file", d.path("data.key")) // a plain node refuses those of 0.12.0 and later
 	for backup, want := range map[string]string{"copies": "scheduled", "store.fksnap.age": "by hand"} {
 		d.fencekv("restore", backup, "--yes", "--encryption-key-file", "offline.key", "--timeout", harness.Patience.String())
 		d.same("the password from "+backup, string(d.node.Get(d.t, "app/password").Body), want)

@@ -70,6 +70,10 @@ func (u *upgrade) skipReleases() {
 
 	u.finalize()
 	checkAll(n.Status(t).KnownLevel)
-	u.mustRun(thisBuild(), "verify", backup)
+	verify := []string{"verify", backup}
+	if u.key != "" { // from 0.12.0 on, such a cluster encrypts the backup
+		verify = append(verify, "--encryption-key-file", u.key)
+	}
+	u.mustRun(thisBuild(), verify...)
 	u.load.stop()
 }

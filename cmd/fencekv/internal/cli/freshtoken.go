@@ -125,8 +125,8 @@ func (a *App) CheckResult(ctx context.Context, c *Caller, key string) error {
 		return err
 	}
 	return unfencedError(fmt.Sprintf("%s requires a token, so --ttl can't replace its lasting value. Nothing was changed\n"+
-		"Use another key, or first delete this one under its lock:\n  %s -- %s",
-		term.Printable(key), a.Flags.Suggest("lock", key), a.Flags.Suggest("delete", key)))
+		"Use another key, or first delete this one under its lock:\n  %s %s",
+		term.Printable(key), a.Flags.suggestUnderLock(key), a.Flags.Suggest("delete", key)))
 }
 
 // CheckRequired refuses a command without a token if fencekv locks require covers key. It is for commands that
@@ -144,7 +144,12 @@ func (a *App) CheckRequired(ctx context.Context, c *Caller, key string) error {
 
 // adviseLock says how the running command gets a token for key.
 func (f *globalFlags) adviseLock(key string) string {
-	return "Give the token of your lock with --fence-token, or begin the command with:\n  " + f.Suggest("lock", key) + " --"
+	return "Give the token of your lock with --fence-token, or begin the command with:\n  " + f.suggestUnderLock(key)
+}
+
+// suggestUnderLock returns the beginning of a line that runs another command under the lock of key.
+func (f *globalFlags) suggestUnderLock(key string) string {
+	return f.Suggest("lock", key) + " --"
 }
 
 // DefineNoLock defines --no-lock for a command that can't write without a token, and that has --wait.
