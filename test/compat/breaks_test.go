@@ -32,6 +32,10 @@ var breaks = []intendedBreak{
 		names:     []string{"json skipsIdleBakes"},
 	},
 	{
+		changelog: "Passed one `--run` number from several commits",
+		edits:     []edit{{"test/system/trailers_test.go", `pipeline := "("`, `pipeline := "RUN_NUMBER=$(git reflog | wc -l)\n("`}},
+	},
+	{
 		changelog: "Your listener counted on getting no call after its own failure",
 		edits: []edit{
 			{"client/test/liveconfig_test.go", "\t\t\tconfig.Load().Close()\n", "if s.Mode == \"last\" { config.Load().Close() }\n"},

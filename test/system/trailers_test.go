@@ -14,7 +14,8 @@ func TestCompanyTrailers(t *testing.T) {
 	needTools(t, "git")
 	r := newRunner(t)
 	r.env = append(r.env, "BASE=pushed", "GIT_CONFIG_GLOBAL=/dev/null")
-	pipeline := "(" + applyStep(t, "stage") + ")\n" + workflowStep(t, "stage", "fencekv diff") + "\n" + applyStep(t, "release")
+	// Each commit needs its own number, and these are made within one second.
+	pipeline := "RUN_NUMBER=$(git reflog | wc -l)\n(" + applyStep(t, "stage") + ")\n" + workflowStep(t, "stage", "fencekv diff") + "\n" + applyStep(t, "release")
 	isRefused := func(want string) {
 		t.Helper()
 		if output, err := r.shell(pipeline).CombinedOutput(); err == nil || !strings.Contains(string(output), want) {
