@@ -202,7 +202,7 @@ func (w *world) endBadWrite(bad *fleetChange, since time.Time) {
 	} else {
 		w.change(&fleetChange{layer: bad.layer, name: bad.name, method: "put", corrects: true})
 	}
-	w.awaitStoreValues(2*healthyWithin + expiry)
+	w.awaitStoreValues(max(2*healthyWithin+expiry, w.slowestDelivery()))
 	w.check(func() { w.countSpread(bad, since) })
 }
 
@@ -330,7 +330,23 @@ func (s *fleetService) deliveryTime() time.Duration {
 	case s.kind == "render":
 		return 2 * delivery
 	}
-	return turns*trialTime + 2*delivery
+	return turns*s.turnTime() + 2*delivery
+}
+
+// slowestDelivery returns how long a write takes with its canary. Many slow starts in a row exceed the usual limits.
+func (w *world) slowestDelivery() (longest time.Duration) {
+	for _, s := range w.services {
+		longest = max(longest, s.deliveryTime()+s.startup+checkInterval)
+	}
+	return longest
+}
+
+// turnTime returns how long an instance of exec keeps its turn. One that starts slowly waits for its health check.
+func (s *fleetService) turnTime() time.Duration {
+	if s.startup > 0 {
+		return s.startup + time.Second
+	}
+	return trialTime
 }
 
 // awaitArrival is for a good write during which nothing else happens. A correction must take no longer at all.

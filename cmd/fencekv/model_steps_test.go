@@ -415,7 +415,7 @@ func (w *world) recover() {
 		}
 	}
 	var behind *instance
-	healed := w.await(2*time.Minute, func() bool {
+	healed := w.await(max(2*time.Minute, w.slowestDelivery()), func() bool {
 		behind = nil
 		for _, i := range slices.Backward(w.instances("")) {
 			if time.Since(i.last().ended) > restartTime {

@@ -95,11 +95,12 @@ func (h *healthFlags) notePass() {
 	}
 }
 
-// AwaitHealthPass runs --health with the variables of env until it passes. It fails only if ctx ends.
+// AwaitHealthPass runs --health with the variables of env until this process has passed it, here or in a check of
+// the reporter. It fails only if ctx ends.
 func (f *ConsumerFlags) AwaitHealthPass(ctx context.Context, a *cli.App, env []string) error {
 	const timeout = 3 * time.Second // as for the reporter's checks
 	began := time.Now()
-	for {
+	for f.health.awaitedSince.Load() != nil {
 		limited, cancel := context.WithTimeout(ctx, timeout)
 		_, err := f.health.target.Run(limited, a.Host, env)
 		cancel()
@@ -117,6 +118,7 @@ func (f *ConsumerFlags) AwaitHealthPass(ctx context.Context, a *cli.App, env []s
 			return ctx.Err()
 		}
 	}
+	return nil
 }
 
 // PrepareHealthCheck makes the check of --health for NewReporter. The check logs when its result changes. If it is a
