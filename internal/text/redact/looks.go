@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 // look says how much a word resembles a credential.
@@ -29,24 +31,24 @@ const (
 
 var (
 	// issuedToken needn't know every issuer, because most tokens also look random.
-	issuedToken = pattern(`^(?:[sr]k_(?:live|test)_|whsec_|gh[pousr]_|github_pat_|gl(?:pat|rt|dt)-|xox[a-z]-|xapp-|sk-(?:proj|ant|live)-|shp(?:at|ss)_|` +
+	issuedToken = lazy.Regexp(`^(?:[sr]k_(?:live|test)_|whsec_|gh[pousr]_|github_pat_|gl(?:pat|rt|dt)-|xox[a-z]-|xapp-|sk-(?:proj|ant|live)-|shp(?:at|ss)_|` +
 		`do[por]_v1_|hv[sb]\.|fkv_\w{12}|dapi[\da-f]{32}|(?:key|token|sdk)-[\da-f-]{32}|AIza[\w-]{20}|A[KS]IA[A-Z\d]{16}|SG\.[\w-]{16}|eyJ[\w-]+\.[\w-]+\.)`)
 	// publicText is random, and is meant to be seen: certificates, public keys, digests and embedded images.
-	publicText = pattern(`-----BEGIN [A-Z\d ]*(?:CERTIFICATE|PUBLIC KEY|CRL|PARAMETERS)[A-Z ]*-----(?:[\w\s+/=\\]*)-----END|` +
+	publicText = lazy.Regexp(`-----BEGIN [A-Z\d ]*(?:CERTIFICATE|PUBLIC KEY|CRL|PARAMETERS)[A-Z ]*-----(?:[\w\s+/=\\]*)-----END|` +
 		`\b(?:ssh-(?:rsa|ed25519)|ecdsa-sha2-\w+) AAAA[\w+/=]+|\bage1[a-z\d]{58}|\b(?:pk_live_|pk_test_|price_1)\w+|\b(?i:sha-?\d{1,3})[-:/=][\w+/=]+|\bdata:(?:image|font)/[\w.+-]+;base64,[\w+/=]+`)
 	publicHints = []string{"-----BEGIN", " AAAA", "age1", "pk_", "price_", "sha", "SHA", "data:"}
 
-	isUUID = pattern(`(?i)^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$`)
-	isULID = pattern(`^0[\dA-HJKMNP-TV-Z]{25}$`)
+	isUUID = lazy.Regexp(`(?i)^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$`)
+	isULID = lazy.Regexp(`^0[\dA-HJKMNP-TV-Z]{25}$`)
 	// isGrouped matches a key that is meant to be typed, such as that of a license.
-	isGrouped = pattern(`^[A-Za-z\d]{4,6}(?:-[A-Za-z\d]{4,6}){3,}$`)
+	isGrouped = lazy.Regexp(`^[A-Za-z\d]{4,6}(?:-[A-Za-z\d]{4,6}){3,}$`)
 	// isDotted matches the name of a host or a file.
-	isDotted = pattern(`^[a-z\d_.*-]+\.[a-z]{2,12}\d?$`)
+	isDotted = lazy.Regexp(`^[a-z\d_.*-]+\.[a-z]{2,12}\d?$`)
 	// isGenerated matches a password with punctuation, which would otherwise fall into short words.
-	isGenerated = pattern(`^[\w!#$%^&*()@?~+=.-]{10,128}$`)
-	isLine      = pattern(`^[ -~]{32,128}$`)
+	isGenerated = lazy.Regexp(`^[\w!#$%^&*()@?~+=.-]{10,128}$`)
+	isLine      = lazy.Regexp(`^[ -~]{32,128}$`)
 	// endOfWebhook matches the last segment of a service's webhook, which can be too short for a look.
-	endOfWebhook = pattern(`(?://hooks\.[\w.-]+(?:/[\w-]+){2,}?|/webhooks/\d+)/([\w-]*[A-Z\d][\w-]*)/?(?:$|[\s"'?])`)
+	endOfWebhook = lazy.Regexp(`(?://hooks\.[\w.-]+(?:/[\w-]+){2,}?|/webhooks/\d+)/([\w-]*[A-Z\d][\w-]*)/?(?:$|[\s"'?])`)
 )
 
 // findByLook returns the words of a value that look like credentials.
@@ -73,10 +75,10 @@ func findByLook(key string, value []byte) (spans []Span) {
 // shortPasswords have too few characters for a look, and names that settings have too. So they need both a name and
 // a form.
 var shortPasswords = []struct{ name, value func() *regexp.Regexp }{
-	{pattern(`(?:^|[_/])pin$`), pattern(`^(\d{4,12})\s*$`)},
+	{lazy.Regexp(`(?:^|[_/])pin$`), lazy.Regexp(`^(\d{4,12})\s*$`)},
 	{ // user:password, but no URL and no host with a port
-		pattern(`(?:^|[_/])(?:auth|login|user_?info)$`),
-		pattern(`^[\w.@+-]+:(\d{6,}|\d*[^\s\d/]\S*)\s*$`),
+		lazy.Regexp(`(?:^|[_/])(?:auth|login|user_?info)$`),
+		lazy.Regexp(`^[\w.@+-]+:(\d{6,}|\d*[^\s\d/]\S*)\s*$`),
 	},
 }
 
@@ -161,7 +163,7 @@ func wordsOf(text []byte) iter.Seq[word] {
 const maxAddress = 128
 
 // beginsPath matches the first segment of a path: a host, a port, or a word in lower case.
-var beginsPath = pattern(`^(?://|/?(?:[\w-]*\.[\w.-]*|[a-z_-]{3,}|\d{2,5})/)`)
+var beginsPath = lazy.Regexp(`^(?://|/?(?:[\w-]*\.[\w.-]*|[a-z_-]{3,}|\d{2,5})/)`)
 
 func isPath(field []byte) bool { return bytes.IndexByte(field, '/') >= 0 && beginsPath().Match(field) }
 
@@ -204,7 +206,7 @@ func (s surroundings) isCredential(w word) bool {
 	return false
 }
 
-var isUserInfo = pattern(`^(?::[^\s/@]*)?@`)
+var isUserInfo = lazy.Regexp(`^(?::[^\s/@]*)?@`)
 
 // roleOf returns what stands around a word. The nearest name that says anything counts.
 func (s surroundings) roleOf(w word) role {

@@ -3,6 +3,8 @@ package redact
 import (
 	"bytes"
 	"strings"
+
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 // role is what the name of a key or setting says about its value. A higher role hides more.
@@ -33,30 +35,30 @@ const (
 )
 
 var (
-	endsInPassword   = pattern(passwordWords + qualifiers)
-	endsInCredential = pattern(`(?:` + shortPassword + `|` + secretWords + `|authorization|app_?key|(?:basic_?|master)auth|` + otherSecrets + `)` + qualifiers +
+	endsInPassword   = lazy.Regexp(passwordWords + qualifiers)
+	endsInCredential = lazy.Regexp(`(?:` + shortPassword + `|` + secretWords + `|authorization|app_?key|(?:basic_?|master)auth|` + otherSecrets + `)` + qualifiers +
 		`|(?:passwords|api_?keys)/[^/]+$`)
 	// namesNoCredential has the names that only end like one: a word such as bypass, a directive of nginx, the name
 	// of a Kubernetes Secret, or a token of a language model.
-	namesNoCredential = pattern(`(?:(?:proxy|cgi|wsgi|grpc|memcached|first|second|single|two|multi|render)_pass|(?:pull|existing|tls)_?secrets?|` +
+	namesNoCredential = lazy.Regexp(`(?:(?:proxy|cgi|wsgi|grpc|memcached|first|second|single|two|multi|render)_pass|(?:pull|existing|tls)_?secrets?|` +
 		`(?:by|com|over|low|high|band|multi|proxy|render)pass|(?:^|[_/])(?:bos|eos|pad|unk)_token)` + qualifiers)
-	namesFeature = pattern(`(?:^|[_/])(?:reset|forgot|change|require|allow|show|enable|use|is|has|csrf|xsrf)_(?:password|token|credentials)$`)
+	namesFeature = lazy.Regexp(`(?:^|[_/])(?:reset|forgot|change|require|allow|show|enable|use|is|has|csrf|xsrf)_(?:password|token|credentials)$`)
 
 	// In db_password_replica, the last word only says whose password it is. In db_password_file, it describes one.
-	qualifiesPassword = pattern(`[^/]_(?:` + passwordWords + `|pass|pwd)_[^/]+$`)
-	qualifiesSecret   = pattern(`(?:^|[_/])(?:` + passwordWords + `|` + secretWords + `)_[^/]+$`)
-	describes         = pattern(`(?:pass[a-z]*|pwd|secret|token|credential|key)s?_(?:[^/]*_)?(?:file|path|dir|url|uri|endpoint|host|name|id|ref|arn|key|env|var|` +
+	qualifiesPassword = lazy.Regexp(`[^/]_(?:` + passwordWords + `|pass|pwd)_[^/]+$`)
+	qualifiesSecret   = lazy.Regexp(`(?:^|[_/])(?:` + passwordWords + `|` + secretWords + `)_[^/]+$`)
+	describes         = lazy.Regexp(`(?:pass[a-z]*|pwd|secret|token|credential|key)s?_(?:[^/]*_)?(?:file|path|dir|url|uri|endpoint|host|name|id|ref|arn|key|env|var|` +
 		`field|header|param|attribute|column|type|format|mode|method|policy|alg|algorithm|encoder|encoding|encryption|hasher|scheme|provider|source|` +
 		`store|backend|manager|command|cmd|regex|pattern|prefix|label|prompt|hint|text|message|subject|template|issuer|audience|scope|version|` +
 		`length|size|min|max|ttl|age|timeout|expiry|expiration|lifetime|days|seconds|cost|rounds|limit|count|attempts|through|` +
 		`rotation|reset|enabled|filter)s?(?:_|$)`)
 
-	namesPublic = pattern(`(?:^|[_/])(?:(?:id|uuid|guid|commit|sha|sha\d+|md5|h1|digest|checksum|hash|etag|fingerprint|thumbprint|integrity|revision|rev|` +
+	namesPublic = lazy.Regexp(`(?:^|[_/])(?:(?:id|uuid|guid|commit|sha|sha\d+|md5|h1|digest|checksum|hash|etag|fingerprint|thumbprint|integrity|revision|rev|` +
 		`version|tag|ref|image|release|build|name|arn|bucket|object|tenant|audience|zone|pubkey)s?|` +
 		`(?:public|pub|publishable|site|host|cache|partition|sort|idempotency|kms|object)_keys?)(?:/\d+)?$|` +
 		`(?:checksum|digest|fingerprint)s?/[^/]+$`)
-	namesSecretID   = pattern(`(?:secret|session)_?id$`)
-	suggestsASecret = pattern(`(?:^|[_/])(?:auth|sig|signature|salt|pepper|seed|dsn|cookie|session|sid|bearer|pat|licen[sc]e|ping)(?:[_/]|$)|` +
+	namesSecretID   = lazy.Regexp(`(?:secret|session)_?id$`)
+	suggestsASecret = lazy.Regexp(`(?:^|[_/])(?:auth|sig|signature|salt|pepper|seed|dsn|cookie|session|sid|bearer|pat|licen[sc]e|ping)(?:[_/]|$)|` +
 		`(?:keys?|hooks?|secrets?|tokens?|credentials?|pass|password)(?:[_/]|$)|(?:^|[_/])(?:api|oauth|login|headers?)(?:/\d+)?$`)
 )
 
@@ -120,18 +122,18 @@ func inSnakeCase(name string) string {
 }
 
 var (
-	isSwitch = pattern(`(?i)^(?:true|false|yes|no|on|off|null|none|enabled?|disabled?|required|optional|include|omit|same-origin|bearer|basic|x-oauth-basic|\[\]|\{\}|)$`)
+	isSwitch = lazy.Regexp(`(?i)^(?:true|false|yes|no|on|off|null|none|enabled?|disabled?|required|optional|include|omit|same-origin|bearer|basic|x-oauth-basic|\[\]|\{\}|)$`)
 	// isLongInteger matches more digits than a count or a timeout has.
-	isLongInteger = pattern(`^\d{12,}$`)
-	isNumber      = pattern(`^-?\d[\d._]*$`)
+	isLongInteger = lazy.Regexp(`^\d{12,}$`)
+	isNumber      = lazy.Regexp(`^-?\d[\d._]*$`)
 	// isDuration also knows the forms of ISO 8601 and "30 days".
-	isDuration = pattern(`^(?:(?:\d{1,8}(?:\.\d+)? ?(?:[nuµm]?s|[mhdwy]|(?:sec|second|min|minute|hour|day|week|month|year)s?))+|P(?:\d+[YMWD])*T?(?:\d+[DHMS])+)$`)
+	isDuration = lazy.Regexp(`^(?:(?:\d{1,8}(?:\.\d+)? ?(?:[nuµm]?s|[mhdwy]|(?:sec|second|min|minute|hour|day|week|month|year)s?))+|P(?:\d+[YMWD])*T?(?:\d+[DHMS])+)$`)
 	// isReference matches what says where a password is: a variable, a template, a path, a URL or a name in a vault.
-	isReference = pattern(`^(?:\$\{[\w.]+(?::?-|:?\?[^}]*)?\}|\$\(\w+\)|\$[A-Z]+(?:_[A-Z]+)+|\$?\{\{[^{}"']*\}\}|(?:~|\.\.?)?(?:/[a-z_.-]+(?:/[a-z\d_.-]*)*)|` +
+	isReference = lazy.Regexp(`^(?:\$\{[\w.]+(?::?-|:?\?[^}]*)?\}|\$\(\w+\)|\$[A-Z]+(?:_[A-Z]+)+|\$?\{\{[^{}"']*\}\}|(?:~|\.\.?)?(?:/[a-z_.-]+(?:/[a-z\d_.-]*)*)|` +
 		`[\w./-]*/[\w.-]+\.(?:json|pem|key|p8|p12|pfx|jks)|\$http_[a-z_]+|(?:https?|file|op)://\S+|arn:aws:\S+)$`)
 	// isAlgorithm matches names such as RS256 and argon2id, which aren't plain words.
-	isAlgorithm = pattern(`(?i)^(?:[ehpr]s|sha|aes|md|argon|pbkdf|base|utf|oauth|v)-?\d{1,3}(?:[a-z]{0,2}|(?:alpha|beta)\d)$`)
-	isPlainText = pattern(`^\pL[\pL .,!?:_/-]*$`)
+	isAlgorithm = lazy.Regexp(`(?i)^(?:[ehpr]s|sha|aes|md|argon|pbkdf|base|utf|oauth|v)-?\d{1,3}(?:[a-z]{0,2}|(?:alpha|beta)\d)$`)
+	isPlainText = lazy.Regexp(`^\pL[\pL .,!?:_/-]*$`)
 )
 
 // maxSetting is the length of the longest value that can be an ordinary setting under the name of a password.

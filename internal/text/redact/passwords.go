@@ -2,10 +2,8 @@ package redact
 
 import (
 	"bytes"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 )
 
 // Span is the part value[Start:End] of a value.
@@ -62,11 +60,6 @@ func InSecretFolder(key string) bool {
 
 // isSchema spares the keys that only describe a password.
 func isSchema(key string) bool { return strings.HasPrefix(key, "_schema/") }
-
-// pattern compiles a regular expression on first use, because most programs that import this package need none.
-func pattern(expression string) func() *regexp.Regexp {
-	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expression) })
-}
 
 func containsAny(text []byte, parts ...string) bool {
 	return slices.ContainsFunc(parts, func(part string) bool { return bytes.Contains(text, []byte(part)) })

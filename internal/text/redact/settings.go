@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"regexp"
 	"strings"
+
+	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 // findAnnounced returns the credentials that a name or the syntax around them announces. The spans may overlap.
@@ -40,50 +42,50 @@ const argument = `(?:\\"([^"\\\n]+)\\"|"([^"\n]+)"|'([^'\n]+)'|([^\s"'=:{-](?:[^
 var forms = []form{
 	{ // a private key, also in base64
 		hints: []string{"private key", "age-secret-key", "ls0tls1crudjti"}, role: password,
-		pattern: pattern(`(?s)(-----BEGIN [A-Z0-9 ]*PRIVATE KEY[A-Z ]*-----.*?(?:-----END [A-Z0-9 ]*-----|$)|AGE-SECRET-KEY-1\w+|` +
+		pattern: lazy.Regexp(`(?s)(-----BEGIN [A-Z0-9 ]*PRIVATE KEY[A-Z ]*-----.*?(?:-----END [A-Z0-9 ]*-----|$)|AGE-SECRET-KEY-1\w+|` +
 			`LS0tLS1CRUdJTi(?:BQUklWQVRF|BSU0EgUFJJ|BFQyBQUklW|BPUEVOU1NI)[\w+/=]*)`),
 	},
 	{ // scheme://user:password@host
 		hints: []string{"@"}, role: password,
-		pattern: pattern(`://[^\s:/@"']*:((?:[^\s/"@]*@)*[^\s/"@]+|[^\s"@\d/][^\s"@]*)@[\w\[/$]`),
+		pattern: lazy.Regexp(`://[^\s:/@"']*:((?:[^\s/"@]*@)*[^\s/"@]+|[^\s"@\d/][^\s"@]*)@[\w\[/$]`),
 	},
 	{ // a password that begins like a port and a path, in the URL of a database or a broker
 		hints: []string{"@"}, role: password,
-		pattern: pattern(`\b(?:postgres|mysql|mariadb|redis|mongodb|amqp)[\w+]*://[^\s:/@"']*:(\d+/[^\s"@?]*)@\w`),
+		pattern: lazy.Regexp(`\b(?:postgres|mysql|mariadb|redis|mongodb|amqp)[\w+]*://[^\s:/@"']*:(\d+/[^\s"@?]*)@\w`),
 	},
-	{hints: []string{"@"}, role: password, pattern: pattern(`^[\w.-]+:([^\s/]+)@[\w.-]+:\d{2,5}\s*$`)}, // user:password@host:port
+	{hints: []string{"@"}, role: password, pattern: lazy.Regexp(`^[\w.-]+:([^\s/]+)@[\w.-]+:\d{2,5}\s*$`)}, // user:password@host:port
 	{ // the connection strings of Go's MySQL driver and of Oracle
 		hints: []string{"@tcp(", "@unix(", "jdbc:oracle:"}, role: password,
-		pattern: pattern(`(?:^|[\s"'=])[^\s:/@"'=]*:([^\s"]+)@(?:tcp|unix)\(|jdbc:oracle:\w+:\w+/([^\s@]+)@`),
+		pattern: lazy.Regexp(`(?:^|[\s"'=])[^\s:/@"'=]*:([^\s"]+)@(?:tcp|unix)\(|jdbc:oracle:\w+:\w+/([^\s@]+)@`),
 	},
 	{ // https://token@host, but not the name of a user
 		hints: []string{"@"}, role: password,
-		pattern: pattern(`https?://([\w.~%+=-]*[A-Z\d][\w.~%+=-]*)(?::|:x-oauth-basic)?@`),
+		pattern: lazy.Regexp(`https?://([\w.~%+=-]*[A-Z\d][\w.~%+=-]*)(?::|:x-oauth-basic)?@`),
 	},
 	{ // the value of a header, whatever its name is
 		hints: []string{"bearer "}, role: credential,
-		pattern: pattern(`(?i:bearer) +([a-z]*[A-Z\d_][\w.~+/=-]*)|^Bearer +(\S+)\s*$`),
+		pattern: lazy.Regexp(`(?i:bearer) +([a-z]*[A-Z\d_][\w.~+/=-]*)|^Bearer +(\S+)\s*$`),
 	},
-	{hints: []string{"basic "}, role: credential, pattern: pattern(`\bBasic +([A-Za-z\d+/]{3,}[a-z][A-Z\d][A-Za-z\d+/]{2,}=*)`)},
+	{hints: []string{"basic "}, role: credential, pattern: lazy.Regexp(`\bBasic +([A-Za-z\d+/]{3,}[a-z][A-Z\d][A-Za-z\d+/]{2,}=*)`)},
 	{ // --password secret, also as two items of a list
 		hints:   nameHints,
-		pattern: pattern(`(?:^|[\s"'])--?(?P<name>[\w.-]+)(?: +|["'], *|\n *- +)` + argument),
+		pattern: lazy.Regexp(`(?:^|[\s"'])--?(?P<name>[\w.-]+)(?: +|["'], *|\n *- +)` + argument),
 	},
 	// the short options of common programs
-	{hints: []string{"curl "}, role: password, pattern: pattern(`\bcurl (?:.*? )??(?:-[a-zA-Z]*u|--user)[ =]?["']?[^\s:]*:([^\s"']+)`)},
-	{hints: []string{"mysql", "mariadb"}, role: password, pattern: pattern(`\b(?:mysql|mariadb)[\w-]* (?:.*? )??-p` + argument)},
-	{hints: []string{"sshpass ", " login "}, role: password, pattern: pattern(`\b(?:sshpass|(?:docker|podman|registry) login) (?:.*? )??-p ?` + argument)},
-	{hints: []string{"redis-cli "}, role: password, pattern: pattern(`\bredis-cli (?:.*? )??-a ` + argument)},
+	{hints: []string{"curl "}, role: password, pattern: lazy.Regexp(`\bcurl (?:.*? )??(?:-[a-zA-Z]*u|--user)[ =]?["']?[^\s:]*:([^\s"']+)`)},
+	{hints: []string{"mysql", "mariadb"}, role: password, pattern: lazy.Regexp(`\b(?:mysql|mariadb)[\w-]* (?:.*? )??-p` + argument)},
+	{hints: []string{"sshpass ", " login "}, role: password, pattern: lazy.Regexp(`\b(?:sshpass|(?:docker|podman|registry) login) (?:.*? )??-p ?` + argument)},
+	{hints: []string{"redis-cli "}, role: password, pattern: lazy.Regexp(`\bredis-cli (?:.*? )??-a ` + argument)},
 	{ // a line without an equals sign, as Redis, nginx and Dockerfiles have them
 		hints:   nameHints,
-		pattern: pattern(`(?m)(?:^[ \t]*(?:ENV +|\w+_header +)|\n[ \t]*|^[ \t]+)(?P<name>[\w.-]+)[ \t]+` + argument + `;?[ \t\r]*$`),
+		pattern: lazy.Regexp(`(?m)(?:^[ \t]*(?:ENV +|\w+_header +)|\n[ \t]*|^[ \t]+)(?P<name>[\w.-]+)[ \t]+` + argument + `;?[ \t\r]*$`),
 	},
-	{hints: []string{"requirepass ", "masterauth ", "machine "}, role: password, pattern: pattern(`\b(?:requirepass|masterauth|machine \S+\s+login \S+\s+password) +` + argument)},
-	{hints: []string{"identified by '", "password '"}, role: password, pattern: pattern(`(?i)(?:identified by|password) '([^'\n]+)'`)}, // SQL
-	{hints: []string{"</"}, pattern: pattern(`<(?P<name>[\w.:-]+)>([^<]+)</`)},                                                         // XML
+	{hints: []string{"requirepass ", "masterauth ", "machine "}, role: password, pattern: lazy.Regexp(`\b(?:requirepass|masterauth|machine \S+\s+login \S+\s+password) +` + argument)},
+	{hints: []string{"identified by '", "password '"}, role: password, pattern: lazy.Regexp(`(?i)(?:identified by|password) '([^'\n]+)'`)}, // SQL
+	{hints: []string{"</"}, pattern: lazy.Regexp(`<(?P<name>[\w.:-]+)>([^<]+)</`)},                                                         // XML
 	{ // a name and a value in two fields, as in the environment of a container
 		hints:   []string{"value"},
-		pattern: pattern(`(?i)\b(?:name|key)"?[:=] *"?(?P<name>[\w.-]+)"?,?\s+"?value"?[:=] *` + argument + `|"(?:name|key)":"(?P<name>[\w.-]+)","value":"((?:[^"\\]|\\.)*)"`),
+		pattern: lazy.Regexp(`(?i)\b(?:name|key)"?[:=] *"?(?P<name>[\w.-]+)"?,?\s+"?value"?[:=] *` + argument + `|"(?:name|key)":"(?P<name>[\w.-]+)","value":"((?:[^"\\]|\\.)*)"`),
 	},
 }
 
@@ -152,15 +154,15 @@ type setting struct {
 var (
 	// enclosedValue matches a value whose syntax shows its end: a string, also within another, a list, a block, or
 	// the braces of ODBC.
-	enclosedValue = pattern(`^(?::|=>?)(?:\s*(?:"((?:[^"\\\n]|\\.)*)"|\\+"(.*?)\\+"|'([^'\n]*)'|(\[[^\]]*\]?))|` +
+	enclosedValue = lazy.Regexp(`^(?::|=>?)(?:\s*(?:"((?:[^"\\\n]|\\.)*)"|\\+"(.*?)\\+"|'([^'\n]*)'|(\[[^\]]*\]?))|` +
 		`[ \t]+[|>][-+]?\r?((?:\n[ \t]+.*)+)|\r?((?:\n[ \t]*- .*)+)|\{([^{}"\n]+)\}(?:;|$))`)
 	// beginsObject doesn't match {noop}secret, as Spring writes a password.
-	beginsObject = pattern(`^\{(?:[^\w]|$|[\w-]+ *[:=])`)
+	beginsObject = lazy.Regexp(`^\{(?:[^\w]|$|[\w-]+ *[:=])`)
 	// scheme stays visible before a token.
-	scheme = pattern(`^(?i:bearer|basic|token|digest|api-?key)(?: +|%20)`)
+	scheme = lazy.Regexp(`^(?i:bearer|basic|token|digest|api-?key)(?: +|%20)`)
 	// nextSetting matches where a value ends, because another setting or the rest of a command begins.
-	nextSetting = pattern(`[&;,] ?[\w.-]+(?: [\w.-]+)*=|;?\s*$|\s+(?:[\w.-]+=|--?\w|\.?/|[#|>\\]|&&)`)
-	endOfLine   = pattern(`\s+#|[,;]?\s*$`)
+	nextSetting = lazy.Regexp(`[&;,] ?[\w.-]+(?: [\w.-]+)*=|;?\s*$|\s+(?:[\w.-]+=|--?\w|\.?/|[#|>\\]|&&)`)
+	endOfLine   = lazy.Regexp(`\s+#|[,;]?\s*$`)
 )
 
 // findValue returns the bounds of the value in s.text. They are equal if there is none.
