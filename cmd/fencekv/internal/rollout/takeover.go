@@ -189,7 +189,7 @@ func (p *preparation) takeOver(ctx context.Context, plan *plans.Plan, f *plans.F
 	}
 	p.app.Host.OutliveReaders() // the change must follow the abort
 	abortID := plan.AbortID(stuck.Token)
-	if err := p.abort(ctx, stuck.Token, stuck.Revision, p.record.Token, plans.TakenOverReason, abortID); err != nil {
+	if err := p.abort(ctx, stuck.Token, p.record.Token, plans.TakenOverReason, abortID); err != nil {
 		return nil, err
 	}
 	if f.HasNotes(p.app) {
@@ -236,7 +236,7 @@ func (p *pipeline) abortFailed(ctx context.Context, t turn) error {
 	p.narrator.announceFailure(t)
 	p.narrator.noteConsumers(ctx)
 	record := t.state.Record
-	err := p.abort(context.WithoutCancel(ctx), record.Token, record.Revision, record.Token, t.step.Failure.Reason(), client.NewRequestID()+rollouts.TakeOverMark)
+	err := p.abort(context.WithoutCancel(ctx), record.Token, record.Token, t.step.Failure.Reason(), client.NewRequestID()+rollouts.TakeOverMark)
 	if err == nil {
 		return p.awaitOldValues(ctx, t)
 	}
@@ -248,8 +248,8 @@ func (p *pipeline) abortFailed(ctx context.Context, t turn) error {
 	return err
 }
 
-// abort ends the rollout with a token and a revision, and writes its old values back. own is the token of this run.
-func (s *setup) abort(ctx context.Context, token, revision, own uint64, reason, requestID string) error {
+// abort ends the rollout with a token, and writes its old values back. own is the token of this run.
+func (s *setup) abort(ctx context.Context, token, own uint64, reason, requestID string) error {
 	end := wire.EndRollout{Token: token, Holder: cli.DefaultHolder(s.app), CallerToken: own}
 	_, err := cli.Call(ctx, s.client, func(ctx context.Context) (*client.Committed, error) {
 		return s.client.AbortRollout(ctx, s.prefix, end, client.Reason(reason), client.RequestID(requestID))
