@@ -21,6 +21,13 @@ func RollbackID(prefix string, to uint64) uint64 {
 	return idOf(fmt.Sprint("rollback ", to, " ", prefix))
 }
 
+// UrgentID returns the fsm.Request.PartOf of a change that needs no canary. name tells it from other changes. The
+// mark is an even number, which no other ID is. So it is stored with the values in one step, at every level from 3 on.
+func UrgentID(name string) uint64 { return max(idOf("urgent "+name)-1, 2) }
+
+// IsUrgent reports whether a value was written with an UrgentID.
+func IsUrgent(v *fsm.Value) bool { return v.PartOf != 0 && v.PartOf%2 == 0 }
+
 func idOf(text string) uint64 {
 	sum := sha256.Sum256([]byte(text))
 	return binary.BigEndian.Uint64(sum[:]) | 1

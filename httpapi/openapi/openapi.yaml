@@ -3924,8 +3924,8 @@ components:
     Canary:
       type: object
       description: >-
-        The consumer that tries the newest keys of a service. The others keep their values until it
-        passes its health check. To release them, put `revision` as text into the key `rollouts/` +
+        A consumer that tries writes for its service. The others keep the released values until it
+        passes. To release the writes yourself, put `revision` as text into the key `rollouts/` +
         `prefix` + `@accepted`.
       required: [name, state, waiting]
       properties:
@@ -3933,14 +3933,38 @@ components:
         state:
           type: string
           description: >-
-            `waiting` until it has begun, then `trying` or `refused`. It is `lost` if it has ended
-            before it was healthy.
+            `waiting` until it has begun, and then `trying`, also while its first checks fail. It is
+            `refused` once it has refused the keys or is sick, and `lost` if it has ended before it
+            passed.
         failing: {type: boolean, description: "A check has failed, it refuses the keys, or it is lost."}
         failure: {type: string, description: A clause after its name. It lacks the details that you may not read.}
+        second: {type: boolean, description: "It tries later writes, without those with which the first canary fails."}
         waiting: {type: integer, format: int64, description: How many other consumers of its service wait for it.}
-        prefix: {type: string, description: It has the newest write for which they wait. Absent if you may not read it.}
+        prefix: {type: string, description: It has the newest write in `keys`. Absent if you may not read it.}
         revision: {type: integer, format: int64, description: Of that write or restore. Absent with `prefix`.}
         restored: {type: boolean, description: They also wait because of a restore.}
+        keys:
+          type: array
+          description: >-
+            The keys that it tries. Once it fails, they are those with which the failure began. There
+            are at most 20, and only those that you may read.
+          items: {$ref: "#/components/schemas/CanaryKey"}
+        moreKeys: {type: integer, format: int64, description: How many keys are left out.}
+
+    CanaryKey:
+      type: object
+      description: A key whose newest value is not released.
+      required: [key, writes, released]
+      properties:
+        key: {type: string}
+        writes:
+          type: array
+          description: >-
+            The revisions of its writes that are not released, the oldest first, and at most the
+            newest 64. Taking them all back leads to the released value.
+          items: {type: integer, format: int64}
+        released: {type: integer, format: int64, description: "The version of the released value, or 0 if the key doesn't exist for the other consumers."}
+        gone: {type: boolean, description: The store no longer has the released value.}
 
     Flapping:
       type: object

@@ -11,6 +11,7 @@ const (
 	HeaderIfNoneMatch    = "If-None-Match"   // * if the key must not exist; on a read, the ETags that the caller has
 	HeaderReason         = "Change-Reason"   // kept in the history, at most 256 bytes
 	HeaderChangeID       = "Change-Id"       // the same for all transactions and batches that are parts of one change
+	HeaderNow            = "Change-Now"      // true gives this write to all consumers, past canaries and stages
 	HeaderContentMD5     = "Content-MD5"     // of a Terraform state or lock document, in base64
 	HeaderPrefer         = "Prefer"          // "respond-async, wait=5" on an acquire, "heartbeat=10" on slow changes; see docs/reference/serve.md#behind-a-proxy
 	HeaderLastEventID    = "Last-Event-Id"   // revision up to which a watcher has all changes
