@@ -97,7 +97,7 @@ export class Client {
       /** It writes back the values from before the keys' last change, and may exceed a quota. */
       rollback?: boolean;
     },
-    options?: WriteOptions,
+    options?: ChangeOptions,
   ): Promise<Committed>;
   /** Returns why the store would refuse a transaction now, and changes nothing. */
   checkTxn(
@@ -108,7 +108,7 @@ export class Client {
    * Returns a tree to an earlier revision, in one transaction if that fits. It takes no lock. If it
    * stops between two parts, the outcome is "unknown", and the same call does the rest.
    */
-  rollback(prefix: string, target?: RollbackTarget, options?: WriteOptions): Promise<Committed>;
+  rollback(prefix: string, target?: RollbackTarget, options?: ChangeOptions): Promise<Committed>;
   /** Returns what `rollback` would change and why it would be refused, and changes nothing. */
   checkRollback(
     prefix: string,
@@ -194,7 +194,7 @@ export interface Lock {
 
   put(key: string, value: string | Uint8Array, options?: PutOptions): Promise<Written>;
   delete(key: string, options?: KeyOptions): Promise<Written>;
-  txn(ops: readonly Op[], options?: WriteOptions): Promise<Committed>;
+  txn(ops: readonly Op[], options?: ChangeOptions): Promise<Committed>;
   /** Gives the lock back, and may be repeated. Throws a LockLostError if the lease had ended. */
   release(options?: Abortable): Promise<void>;
 }
@@ -333,7 +333,15 @@ export interface WriteOptions extends RequestOptions {
   reason?: string;
 }
 
-export interface KeyOptions extends WriteOptions {
+export interface ChangeOptions extends WriteOptions {
+  /**
+   * Gives this write to all consumers, past canaries and stages. It needs the right rollout. The
+   * call doesn't wait until they have it.
+   */
+  now?: boolean;
+}
+
+export interface KeyOptions extends ChangeOptions {
   /** Writes only if the key is at this revision. 0 means that it must not exist. */
   ifRevision?: number;
 }

@@ -145,12 +145,13 @@ export class Client {
     const { contentType, ...options } = optionsIn(rest);
     const headers = { "Content-Type": contentType };
     const request = { method: "PUT", path: pathOf("kv", key), headers, body: encode(value) };
-    return this.#write(request, options);
+    return this.#change(request, options);
   }
 
   async putWithTtl(key, value, ...rest) {
     const { ttlMs, contentType, ifRevision, ...options } = optionsIn(rest);
-    return this.#write(ttlRequest(key, encode(value), { ttlMs, contentType, ifRevision }), options);
+    const request = ttlRequest(key, encode(value), { ttlMs, contentType, ifRevision });
+    return this.#change(request, options);
   }
 
   async register(name, value, ...rest) {
@@ -167,12 +168,12 @@ export class Client {
   }
 
   async delete(key, ...rest) {
-    return this.#write({ method: "DELETE", path: pathOf("kv", key) }, optionsIn(rest));
+    return this.#change({ method: "DELETE", path: pathOf("kv", key) }, optionsIn(rest));
   }
 
   async txn(transaction, ...rest) {
     const request = { ...txnRequest(transaction), scope: transaction.resource };
-    return this.#write(request, optionsIn(rest));
+    return this.#change(request, optionsIn(rest));
   }
 
   async checkTxn(transaction, ...rest) {
@@ -181,7 +182,7 @@ export class Client {
   }
 
   async rollback(prefix, target, ...rest) {
-    return this.#write(rollbackRequest(prefix, target), optionsIn(rest));
+    return this.#change(rollbackRequest(prefix, target), optionsIn(rest));
   }
 
   async checkRollback(prefix, target, ...rest) {
@@ -387,6 +388,13 @@ export class Client {
       keys.push(...page.keys);
     }
     return { keys, storeRevision, storeId };
+  }
+
+  // Is #write for the calls that change what consumers get. The node checks the value of `now`.
+  async #change(request, options) {
+    const { now, ...others } = options;
+    const headers = { ...request.headers, "Change-Now": now || undefined };
+    return this.#write({ ...request, headers }, others);
   }
 
   async #write(request, options) {

@@ -171,6 +171,7 @@ class Client(Writer):
         if_revision: int | None = None,
         content_type: str | None = None,
         reason: str | None = None,
+        now: bool = False,
         request: Request | None = None,
     ) -> Receipt:
         """Write a key that is deleted after ttl seconds. The options are those of put.
@@ -179,7 +180,7 @@ class Client(Writer):
         your program, use register.
         """
         call = _put_with_ttl(key, value, ttl, content_type, if_revision)
-        return self._write(replace(call, request=request), reason)
+        return self._write(replace(call, request=request), reason, now)
 
     def register(
         self,

@@ -23,6 +23,7 @@ class Writer:
         if_revision: int | None = None,
         content_type: str | None = None,
         reason: str | None = None,
+        now: bool = False,
         token: int | None = None,
         request: Request | None = None,
     ) -> Receipt:
@@ -32,12 +33,14 @@ class Writer:
             if_revision: Write only if the key is at this revision. 0 means that it must not exist.
             content_type: Is stored with the value.
             reason: Is shown in the history of the key.
+            now: Gives this write to all consumers, past canaries and stages. It needs the right
+                rollout. The call doesn't wait until they have it.
             token: The fencing token of a lock that another process holds. A lease sends its own.
             request: Makes this call a resend of an earlier one. By default it is a new request.
         """
         headers = {**self._conditions(token, if_revision), "Content-Type": content_type}
         call = Call("PUT", "/v1/kv/" + key, headers=headers, body=to_bytes(value), request=request)
-        return self._write(call, reason)
+        return self._write(call, reason, now)
 
     def delete(
         self,
@@ -45,13 +48,14 @@ class Writer:
         *,
         if_revision: int | None = None,
         reason: str | None = None,
+        now: bool = False,
         token: int | None = None,
         request: Request | None = None,
     ) -> Receipt:
         """Delete a key, or raise NotFoundError. The options are those of put."""
         headers = self._conditions(token, if_revision)
         return self._write(
-            Call("DELETE", "/v1/kv/" + key, headers=headers, request=request), reason
+            Call("DELETE", "/v1/kv/" + key, headers=headers, request=request), reason, now
         )
 
     def txn(
@@ -60,6 +64,7 @@ class Writer:
         ops: Iterable[Put | Delete | Check],
         *,
         reason: str | None = None,
+        now: bool = False,
         tokens: Iterable[int] = (),
         unchanged: Mapping[str, int] | None = None,
         request: Request | None = None,
@@ -68,6 +73,7 @@ class Writer:
 
         Args:
             scope: A key, or a prefix that ends in a slash. The request is recorded under it.
+            now: Works as in put.
             tokens: The fencing tokens of the locks that cover the keys. A lease adds its own.
             unchanged: Prefixes, each with a revision after which no key under it may have changed.
         """
@@ -78,7 +84,7 @@ class Writer:
             "ops": [_encode_op(op) for op in ops],
             **({"unchanged": trees} if trees else {}),
         }
-        return self._write(Call("POST", "/v1/txn", body=body, request=request), reason)
+        return self._write(Call("POST", "/v1/txn", body=body, request=request), reason, now)
 
     def rollback(
         self,
@@ -87,20 +93,21 @@ class Writer:
         *,
         if_unchanged_since: int | None = None,
         reason: str | None = None,
+        now: bool = False,
         tokens: Iterable[int] = (),
         request: Request | None = None,
     ) -> Receipt:
         """Return a tree to a revision, or undo its last change.
 
         It is one transaction if that fits. If it stops between two parts, it raises
-        UnknownOutcomeError, and the same call does the rest.
+        UnknownOutcomeError, and the same call does the rest. now works as in put.
 
         Raises CompactedError unless the store still has all old values, and RevisionMismatchError
         if a key of the tree changes meanwhile or has changed after if_unchanged_since.
         """
         body = {"to": to, "ifUnchangedSince": if_unchanged_since, "tokens": self._tokens(tokens)}
         call = Call("POST", "/v1/rollback/" + prefix, body=without_none(body), request=request)
-        return self._write(call, reason)
+        return self._write(call, reason, now)
 
     def _tokens(self, others: Iterable[int]) -> list[int] | None:
         # The node refuses the characters of other text, but would see nothing of an empty one.
@@ -114,8 +121,9 @@ class Writer:
             "If-Match": None if if_revision is None else f'"{if_revision}"',
         }
 
-    def _write(self, call: Call, reason: str | None = None) -> Receipt:
+    def _write(self, call: Call, reason: str | None = None, now: bool = False) -> Receipt:
         call.headers["Change-Reason"] = reason or None
+        call.headers["Change-Now"] = str(now).lower() if now else None  # "false" must not count
         receipt = self._caller.run(call).json()
         return Receipt(receipt["revision"], receipt["replayed"])
 

@@ -30,6 +30,14 @@ public final class WriteOption {
     return new WriteOption(call -> call.header("Change-Reason", reason));
   }
 
+  /**
+   * Gives this write to all consumers, past canaries and stages. It needs the right rollout. The
+   * call doesn't wait until they have it.
+   */
+  public static WriteOption now() {
+    return new WriteOption(call -> call.header("Change-Now", true));
+  }
+
   /** Sends the fencing token of a lock that is held elsewhere. A transaction takes several. */
   public static WriteOption token(long token) {
     return new WriteOption(call -> { }, token);
