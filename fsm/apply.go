@@ -121,7 +121,7 @@ func (b *Batch) run(c *Command) Decision {
 	d.Fingerprint = c.Request.Fingerprint
 	d.ClockMs = b.s.clockMs
 	d.WallMs = c.Stamp.WallMs
-	if d.Outcome == OutcomeRefused {
+	if d.Outcome == OutcomeRefused && d.Op != KindKeepRecords {
 		refused := d
 		refused.Repeated = false
 		b.signEvent(&refused)

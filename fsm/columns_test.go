@@ -71,7 +71,7 @@ func TestForwarding(t *testing.T) {
 func TestWritesNamesEveryChange(t *testing.T) {
 	seed.Check(t, func(t *rapid.T) {
 		run(t, scripts().Draw(t, "history"), func(_ *history, e entry, before, after *fsm.State, _ fsm.Decision) {
-			if e.c.Op.Kind() == fsm.KindRestore {
+			if kind := e.c.Op.Kind(); kind == fsm.KindRestore || kind == fsm.KindKeepRecords { // no schema applies to these
 				return
 			}
 			named := maps.Collect(fsm.Writes(e.c.Op))

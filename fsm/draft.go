@@ -76,8 +76,12 @@ func (d *draft) successor(old *Entry, key string, v Value, a Attributes) *Entry 
 		a.Leased = a.Leased || a.Deleted && old != nil && old.Now.Leased
 		a.NoPast = (a.Leased || old != nil) && (!d.s.keepsTreePast(old) || d.s.wasOnlyLeasedAtLevel2(old))
 	}
+	history := d.s.settings.History
+	if d.s.belongsToCluster(key) {
+		a.NoPast, history = true, 0
+	}
 	v.Attributes = d.attributes.Share(a)
-	next := old.successor(key, v, d.s.settings.History)
+	next := old.successor(key, v, history)
 	if !a.Deleted {
 		return next
 	}

@@ -69,6 +69,8 @@ func sizeHint(op Op) int {
 		return overhead/2 + len(op.Resource)
 	case *Stage:
 		return overhead + len(op.Data)
+	case *KeepRecords:
+		return overhead + 16*len(op.Records) + op.bytes()
 	case *Txn:
 		n := overhead
 		for _, one := range op.Ops {

@@ -121,6 +121,7 @@ func (w *logWriter) firstSteps(number int) {
 		w.resends()
 	case 6:
 		w.owners()
+		w.canaryRecords()
 	}
 }
 
@@ -133,6 +134,17 @@ func (w *logWriter) owners() {
 	w.do("required", &fsm.Require{Resource: "result"})
 	w.do("expiring", putWithTTL("result", "a", "expiring"))
 	w.do("leased", &fsm.Acquire{Resource: "result", Holder: "A", LeaseID: "leased", TTLMs: 2_000, Put: &fsm.Put{Key: "result"}})
+}
+
+// canaryRecords lets the cluster write a record, and clients try to change it.
+func (w *logWriter) canaryRecords() {
+	for _, value := range []string{"1", "2"} {
+		w.do("", &fsm.KeepRecords{Records: []fsm.KeptRecord{keptAsItIs(w.s, drawnRecord, value), {Key: otherDrawnRecord}}})
+	}
+	w.do("record", &fsm.Put{Key: drawnRecord})
+	w.do("expiring-record", putWithTTL(drawnRecord, "a", "record"))
+	w.doAs("ann", "deleted-record", &fsm.Delete{Key: drawnRecord})
+	w.do("removed-record", &fsm.Delete{Key: drawnRecord})
 }
 
 // queue lets several principals wait for locks that overlap. Some reach a limit or lose their rights.

@@ -7,7 +7,7 @@ type Attributes struct {
 	Kind        string // see Put.ValueKind
 	Deleted     bool   // a tombstone, which has no Data
 	Leased      bool   // the key expires, see key_leased.go; from Level2 on
-	NoPast      bool   // all values before it that were kept are leased; from Level3 on
+	NoPast      bool   // all values before it that were kept are leased, or it is a canary record; from Level3 on
 	HasSpare    bool   // the value before it is kept outside the quotas, see key_undo.go; from Level3 on
 	Origin      Origin
 	PartOf      uint64 // see Request.PartOf

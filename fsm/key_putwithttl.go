@@ -13,6 +13,9 @@ import (
 
 // putWithTTL decides on a new request.
 func (op *Acquire) putWithTTL(b *Batch) Decision {
+	if refusal := b.checkRecordPut(op.Resource); refusal != nil {
+		return *refusal
+	}
 	old, lock := b.s.Lifetime(op.Resource), b.s.overlappingLock(op.Resource)
 	l := &Lifetime{
 		Key: op.Resource, LeaseID: op.LeaseID, TTLMs: op.TTLMs, DeadlineMs: b.s.clockMs + op.TTLMs,

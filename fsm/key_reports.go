@@ -26,21 +26,6 @@ func (d *draft) checkReportOwner(principal, name string) *Decision {
 	return d.refuseNotAdmin(name)
 }
 
-// checkReportOwners is checkReportOwner for the keys that a transaction writes.
-func (op *Txn) checkReportOwners(b *Batch) *Decision {
-	for i, one := range op.Ops {
-		if one.Kind() == KindCheck {
-			continue
-		}
-		key, _ := keyAndCondition(one)
-		if refusal := b.checkReportOwner(b.caller.Name, key); refusal != nil {
-			refusal.FailedOp = int64(i)
-			return refusal
-		}
-	}
-	return nil
-}
-
 // ownedReport returns the lifetime of key if that is a report with an owner, or nil.
 func (s *State) ownedReport(key string) *Lifetime {
 	if s.level < Level8 || !s.accessOn {

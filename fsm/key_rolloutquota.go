@@ -11,7 +11,7 @@ import (
 // Multiples of MaxLockBytes that Policy.RolloutBytes may reach.
 const (
 	roomOfNewReports = 1
-	roomOfConsumers  = 2 // for turns, and reports that exist
+	roomOfConsumers  = 2 // for turns, canary records, and reports that exist
 	roomOfPipelines  = 4 // which consumers therefore can't use up
 )
 
@@ -62,9 +62,9 @@ func (s *State) rolloutRoom(p Policy, name string) int64 {
 	switch {
 	case s.level < Level3 || parsed.role == roleOther:
 		return 0
-	case parsed.role == rolePipeline:
+	case parsed.role == rolePipeline && !s.belongsToCluster(name): // a layer's name may begin with @
 		return roomOfPipelines * s.MaxLockBytes(p)
-	case parsed.role == roleTurn || exists:
+	case parsed.role != roleReport || exists:
 		return roomOfConsumers * s.MaxLockBytes(p)
 	}
 	return roomOfNewReports * s.MaxLockBytes(p)

@@ -176,7 +176,7 @@ func (op *Txn) apply(b *Batch) Decision {
 	if record != nil {
 		return b.replayWrite(record, owners...)
 	}
-	if refusal := op.checkReportOwners(b); refusal != nil {
+	if refusal := op.checkKeyOwners(b); refusal != nil {
 		return *refusal
 	}
 	if refusal := b.checkNumbersLeft(); refusal != nil {
@@ -214,6 +214,17 @@ func (op *Txn) apply(b *Batch) Decision {
 		More: &RecordMore{Versions: d.Versions},
 	})
 	return d
+}
+
+// checkKeyOwners is checkKeyOwner for all operations.
+func (op *Txn) checkKeyOwners(b *Batch) *Decision {
+	for i, one := range op.Ops {
+		if refusal := b.checkKeyOwner(one); refusal != nil {
+			refusal.FailedOp = int64(i)
+			return refusal
+		}
+	}
+	return nil
 }
 
 // refusedOps yields the refusals that are about a tree or a single operation.
@@ -277,6 +288,14 @@ func (s *State) RefusalsOfPart(r Request, op *Txn, t *Trial) iter.Seq[*Decision]
 				owners = valid
 			case !refuse(refusal):
 				return
+			}
+		}
+		for i, one := range op.Ops { // the part of checkKeyOwner that is the same for every caller
+			if put, ok := one.(*Put); ok && s.belongsToCluster(put.Key) {
+				refusal := b.checkRecordPut(put.Key)
+				if refusal.FailedOp = int64(i); !refuse(refusal) {
+					return
+				}
 			}
 		}
 		if refusal := b.checkNumbersLeft(); refusal != nil && !refuse(refusal) {

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 )
@@ -29,7 +30,7 @@ func (b *Batch) write(op Op) Decision {
 	if last != nil {
 		return last.replay(op.Kind())
 	}
-	if refusal := b.checkReportOwner(b.caller.Name, key); refusal != nil {
+	if refusal := b.checkKeyOwner(op); refusal != nil {
 		return *refusal
 	}
 	if refusal := b.checkNumbersLeft(); refusal != nil {
@@ -99,6 +100,17 @@ func (b *Batch) replayWrite(r *Record, owners ...tokenOwner) Decision {
 		b.enforceToken(owner, revision)
 	}
 	return d
+}
+
+// checkKeyOwner refuses a put or delete of a key that belongs to the cluster or to another principal.
+func (b *Batch) checkKeyOwner(op Op) *Decision {
+	switch op := op.(type) {
+	case *Put:
+		return cmp.Or(b.checkRecordPut(op.Key), b.checkReportOwner(b.caller.Name, op.Key))
+	case *Delete:
+		return cmp.Or(b.checkRecordDelete(b.caller.Name, op.Key), b.checkReportOwner(b.caller.Name, op.Key))
+	}
+	return nil
 }
 
 // checkCondition refuses if the key is not in the state that the caller expects. A key that

@@ -22,7 +22,8 @@ var needNoPin = []string{
 	"bytes.Clone", "bytes.Equal", "binary.MaxVarintLen64",
 	"strings.Clone", "strings.Compare", "strings.Contains", "strings.ContainsAny", "strings.Count", "strings.Cut", "strings.CutPrefix",
 	"strings.CutSuffix", "strings.HasPrefix", "strings.HasSuffix", "strings.Index", "strings.IndexByte", "strings.Join",
-	"strings.LastIndexByte", "strings.Repeat", "strings.SplitSeq", "strings.Trim", "strings.TrimPrefix", "strings.TrimSuffix",
+	"strings.LastIndexByte", "strings.Repeat", "strings.SplitSeq", "strings.Trim", "strings.TrimPrefix", "strings.TrimRight",
+	"strings.TrimSuffix",
 	// These word an error, place items in a node's own tables, or compress its own files.
 	"fmt.Errorf", "maphash", "zstd.NewWriter", "zstd.SpeedFastest", "zstd.WithEncoderConcurrency", "zstd.WithEncoderLevel",
 	// The pins of lazy.Regexp cover it.

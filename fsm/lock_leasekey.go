@@ -106,7 +106,7 @@ func (d *draft) checkReplacedValue(k *LeaseKey, w *Waiter, resource string) *Dec
 		return nil
 	}
 	key := k.putUnder(resource).Key
-	return cmp.Or(d.checkReportOwner(w.Principal, key), d.checkMayExpire(key))
+	return cmp.Or(d.checkRecordPut(key), d.checkReportOwner(w.Principal, key), d.checkMayExpire(key))
 }
 
 // checkLeaseValue is the part of checkLeaseKey that is about the new value.

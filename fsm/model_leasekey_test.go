@@ -106,7 +106,8 @@ func (m *model) oldValueRule(key *fsm.LeaseKey, w *fsm.Waiter, resource string) 
 	if key == nil {
 		return nil
 	}
-	return cmp.Or(m.reportRule(w.Principal, keyUnder(key, resource)), m.lastingRule(keyUnder(key, resource)))
+	name := keyUnder(key, resource)
+	return cmp.Or(m.canaryRecordRule(name, false), m.reportRule(w.Principal, name), m.lastingRule(name))
 }
 
 // newValueRule refuses the key of a lease because of a schema or a limit.

@@ -257,6 +257,9 @@ func (m *model) acquire(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 	if refusal := m.reportRule(m.caller, op.Resource); refusal != nil {
 		return *refusal
 	}
+	if refusal := m.canaryRecordRule(op.Resource, false); refusal != nil && op.Replace {
+		return *refusal
+	}
 	if op.Replace && m.header.Level >= fsm.Level3 {
 		return m.putWithTTL(c, op)
 	}

@@ -86,6 +86,11 @@ func defineKeys() {
 		},
 		code: fsm.PolicySet, event: fsm.PolicySet, rule: (*model).setPolicy,
 	})
+	define(facts[*fsm.KeepRecords]{
+		samples:   []*fsm.KeepRecords{{Records: []fsm.KeptRecord{{Key: canaryRecord, Value: []byte("{}"), If: 7}, {Key: recordsFolder + "2"}}}},
+		draws:     []draw{drawCanaryRecord, drawCanaryRecord},
+		byCluster: true, rule: (*model).keepRecords,
+	})
 	define(facts[*fsm.Seal]{
 		samples: []*fsm.Seal{{Scope: "a"}},
 		scope:   func(op *fsm.Seal) string { return op.Scope },

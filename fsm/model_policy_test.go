@@ -72,14 +72,16 @@ func (m *model) retention(key string) (ms int64) {
 
 // retains reports whether the next write of key retains the values that it drops.
 func (m *model) retains(key string) bool {
-	return !m.hasNoPast(key) && (m.retention(key) > 0 || len(m.retained[key]) > 0)
+	return !m.hasNoPast(key) && !m.isClusters(key) && (m.retention(key) > 0 || len(m.retained[key]) > 0)
 }
 
 // trimEarlier drops the earlier values that e may not keep, or retains them.
 func (m *model) trimEarlier(e *fsm.Entry, retains bool) {
 	m.thin(e)
 	keep := min(len(e.Earlier), int(m.header.Settings.History))
-	if e.Now.Deleted && retains {
+	if m.isClusters(e.Key) {
+		keep = 0
+	} else if e.Now.Deleted && retains {
 		keep, e.DeletedMs = 0, retainedMs
 	} else if m.bare[e.Key] && !e.Now.Deleted {
 		keeps, forQuota := m.spare[e.Key]

@@ -122,7 +122,8 @@ func (m *model) apply(at fsm.Position, c *fsm.Command) fsm.Decision {
 	m.quiet = false
 	d := m.run(c)
 	d.Op, d.Resource, d.RequestID = c.Op.Kind(), cmp.Or(d.Resource, scopeOf(c.Op)), c.Request.ID
-	if d.Outcome == fsm.OutcomeRefused || d.Outcome == fsm.OutcomeApplied && isEvidence[d.Code] && !m.quiet {
+	isRefusal := d.Outcome == fsm.OutcomeRefused && d.Op != fsm.KindKeepRecords
+	if isRefusal || d.Outcome == fsm.OutcomeApplied && isEvidence[d.Code] && !m.quiet {
 		m.ownEvent(d)
 	}
 	m.serveQueues()

@@ -1,6 +1,7 @@
 package fsm_test
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -205,7 +206,7 @@ func (m *model) write(c *fsm.Command, w change) fsm.Decision {
 	if d, decided := m.sequenceRule(c, w, p); decided {
 		return d
 	}
-	if refusal := m.reportRule(m.caller, w.key); refusal != nil {
+	if refusal := cmp.Or(m.canaryRecordRule(w.key, w.put == nil), m.reportRule(m.caller, w.key)); refusal != nil {
 		return m.withTokens(w, *refusal)
 	}
 	if m.numbersUsedUp() {
@@ -448,7 +449,8 @@ func (m *model) refuseCondition(c *fsm.Command, code fsm.Code, current uint64, k
 
 // setValue writes the value at the newest revision. That ends a TTL, unless it has the token.
 func (m *model) setValue(c *fsm.Command, w change, p tokenOwner) (*fsm.Value, bool) {
-	if e := m.entries[w.key]; e != nil && !e.Now.NoPast && m.hasNoPast(w.key) {
+	keepsNoPast := m.hasNoPast(w.key) || m.isClusters(w.key)
+	if e := m.entries[w.key]; e != nil && !e.Now.NoPast && keepsNoPast {
 		m.noteTreeForgotten(w.key, m.treeKnownFrom(e)) // the new value will hide that something is missing
 		delete(m.retained, w.key)
 	}
@@ -484,7 +486,7 @@ func (m *model) storeValue(c *fsm.Command, w change, p tokenOwner) (*fsm.Value, 
 	}
 	e, retains := m.entries[w.key], m.retains(w.key)
 	v.Leased = w.leased || p.lifetime != nil || m.endsWithLease(w.key) || m.header.Level >= fsm.Level3 && v.Deleted && e.Now.Leased
-	v.NoPast = m.hasNoPast(w.key) && (v.Leased || e != nil)
+	v.NoPast = m.isClusters(w.key) || m.hasNoPast(w.key) && (v.Leased || e != nil)
 	deletedMs := int64(0)
 	if v.Deleted {
 		deletedMs = m.header.ClockMs
@@ -564,7 +566,8 @@ func (m *model) txn(c *fsm.Command, op *fsm.Txn) fsm.Decision {
 		return m.expired()
 	}
 	for i, one := range op.Ops {
-		if refusal := m.reportRule(m.caller, scopeOf(one)); refusal != nil && one.Kind() != fsm.KindCheck {
+		key, _, deletes := conditionOf(one)
+		if refusal := cmp.Or(m.canaryRecordRule(key, deletes), m.reportRule(m.caller, key)); refusal != nil && one.Kind() != fsm.KindCheck {
 			refusal.FailedOp = int64(i)
 			return *refusal
 		}

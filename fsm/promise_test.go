@@ -518,7 +518,7 @@ func TestNothingStays(t *testing.T) {
 		do("", &fsm.Configure{Settings: settings})
 		clock += fsm.MaxWaitMs // all leases and waits are over
 		do("", &fsm.Tick{})
-		for _, key := range append([]string{drawnReport}, keys...) {
+		for _, key := range append([]string{drawnReport, drawnRecord, otherDrawnRecord}, keys...) {
 			g := do("lock "+key, &fsm.Acquire{Resource: key, Holder: "cleaner", LeaseID: key, TTLMs: fsm.MinTTLMs})
 			if d := do("delete "+key, &fsm.Delete{Key: key, Token: g.Token}); d.Code != fsm.Deleted && d.Code != fsm.KeyNotFound {
 				t.Fatalf("delete %s: %+v", key, d)

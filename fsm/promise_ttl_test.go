@@ -32,6 +32,9 @@ func isPutWithTTL(op fsm.Op, s *fsm.State) bool {
 func (w *witness) locksProtect(h *history, op fsm.Op, changes []fsm.Change) {
 	a, _ := op.(*fsm.Acquire)
 	for _, c := range changes {
+		if op.Kind() == fsm.KindKeepRecords && fsm.IsCanaryRecord(c.Key) { // no lock may hold up a canary
+			continue
+		}
 		v := c.Value
 		byStore := v.Reason == "the lease has ended" || a != nil
 		for token, t := range w.tokens {

@@ -64,6 +64,9 @@ func refusalReason(d *fsm.Decision, sizes fsm.Sizes) string {
 	case fsm.TokenNotYours:
 		return fmt.Sprintf("the lock with token %d on %q belongs to another principal", d.Token, subject)
 	case fsm.Forbidden:
+		if reason := canaryRecordReason(d); reason != "" {
+			return reason
+		}
 		if d.Right == 0 {
 			return ""
 		}
@@ -126,8 +129,24 @@ func refusalReason(d *fsm.Decision, sizes fsm.Sizes) string {
 	return ""
 }
 
+// canaryRecordReason takes a refusal with the code Forbidden. It returns "" unless the cause is that the key
+// belongs to the cluster.
+func canaryRecordReason(d *fsm.Decision) string {
+	if !fsm.IsCanaryRecord(d.Key) {
+		return ""
+	}
+	const what = "%q is a record of the values that a canary has released, "
+	switch {
+	case d.Right == 0:
+		return fmt.Sprintf(what+"which only the cluster writes. No right allows it, so leave this key out", d.Key)
+	case isReportOfAnother(d):
+		return fmt.Sprintf(what+"which only an administrator of its tree may delete. The cluster deletes it after its service has gone", d.Key)
+	}
+	return ""
+}
+
 // isReportOfAnother takes a refusal for a missing right. Writes and locks ask for an administrator only if they
-// meet the report of another principal.
+// meet the report of another principal, or a canary record.
 func isReportOfAnother(d *fsm.Decision) bool {
 	switch d.Op {
 	case fsm.KindPut, fsm.KindDelete, fsm.KindTxn, fsm.KindAcquire:

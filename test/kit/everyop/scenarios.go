@@ -71,6 +71,12 @@ func Scenarios() []Scenario {
 				Method: "PUT", Path: "/v1/points/" + l.Key + "/database", Header: l.Header(),
 			}}
 		}},
+		{fsm.KindKeepRecords, func(l Lock) []Step {
+			keep := func(revision uint64) fsm.Op {
+				return &fsm.KeepRecords{Records: []fsm.KeptRecord{{Key: "rollouts/" + l.Key + "/canary@records/1", Value: []byte("{}"), If: revision}}}
+			}
+			return []Step{{Op: keep(0)}, {Op: keep(1), Refusal: fsm.RevisionMismatch}}
+		}},
 		{fsm.KindTick, func(Lock) []Step { return []Step{{Op: &fsm.Tick{}}} }},
 		{fsm.KindAudit, func(Lock) []Step { return []Step{{Op: &fsm.Audit{}}} }},
 		{fsm.KindAdvanceTokens, func(l Lock) []Step { return []Step{{Op: &fsm.AdvanceTokens{Above: l.Token + 100}}} }},
