@@ -100,7 +100,7 @@ func (op *Call) replaceOutdatedBatchBase(a *Answer, results []Result) (replaced 
 }
 
 func newBatch(ops []Op, opts *writeOptions) (Call, error) {
-	if err := opts.allow("Batch", optFence|optReason|optPartOf); err != nil {
+	if err := opts.allow("Batch", optFence|optReason|optPartOf|optNow); err != nil {
 		return Call{}, err
 	}
 	if len(ops) > MaxBatch {

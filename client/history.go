@@ -155,7 +155,7 @@ func (c *Client) CheckRollback(ctx context.Context, prefix string, to uint64, op
 }
 
 func newRollback(prefix string, to uint64, opts *writeOptions) (Call, error) {
-	if err := opts.allow("Rollback", optFence|optSeveralFences|optUnchanged|optReason|optAsRollback|optOnly); err != nil {
+	if err := opts.allow("Rollback", optFence|optSeveralFences|optUnchanged|optReason|optAsRollback|optOnly|optNow); err != nil {
 		return Call{}, err
 	}
 	if opts.only != nil && (len(opts.only) == 0 || to != 0) {

@@ -32,7 +32,7 @@ func (l *Lease) Slot() int {
 // callers wins. At cluster level 3 alone, that takes a value that differs from the stored one.
 func (c *Client) PutWithTTL(ctx context.Context, key string, value []byte, ttl time.Duration, options ...WriteOption) (*Granted, error) {
 	opts := collectOptions(options)
-	if err := opts.allow("PutWithTTL", optIf|optContentType|optReason); err != nil {
+	if err := opts.allow("PutWithTTL", optIf|optContentType|optReason|optNow); err != nil {
 		return nil, err
 	}
 	put := PutOp(key, value, opts.condition).wire()

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"net/url"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -14,6 +15,12 @@ func (c *Client) Rollouts(ctx context.Context, options ...ReadOption) (*wire.Rol
 // RolloutStatus returns which consumers run the keys under prefix, the worst first. It accepts Limit.
 func (c *Client) RolloutStatus(ctx context.Context, prefix string, options ...ReadOption) (*wire.RolloutStatus, error) {
 	return get[wire.RolloutStatus](ctx, c, wire.RouteRollouts+"/"+wire.KeyPath(prefix), readQuery(options))
+}
+
+// WriteProgress returns which consumers have the write with a revision. name is its key, or a prefix with its keys. It
+// does not wait, so call it again while the state is [wire.WriteSpreading].
+func (c *Client) WriteProgress(ctx context.Context, name string, revision uint64) (*wire.WriteProgress, error) {
+	return get[wire.WriteProgress](ctx, c, wire.RouteRollouts+"/"+wire.KeyPath(name), url.Values{"write": {wire.FormatNumber(revision)}})
 }
 
 // AbortRollout undoes the change of a rollout that is running or stuck, and revokes the lock of its

@@ -131,7 +131,7 @@ func (c *Client) dryRun(ctx context.Context, query url.Values, resource string, 
 }
 
 func newTxn(resource string, ops []Op, opts *writeOptions) (Call, error) {
-	if err := opts.allow("Txn", optFence|optSeveralFences|optUnchanged|optReason|optPartOf|optAsRollback); err != nil {
+	if err := opts.allow("Txn", optFence|optSeveralFences|optUnchanged|optReason|optPartOf|optAsRollback|optNow); err != nil {
 		return Call{}, err
 	}
 	body := wire.Txn{Resource: resource, Ops: []wire.TxnOp{}, Tokens: opts.tokens, Unchanged: opts.unchanged, Rollback: opts.rollback, Trial: opts.trial}

@@ -44,6 +44,7 @@ type writeOptions struct {
 	reason      string
 	partOf      string
 	rollback    bool
+	now         bool
 	only        []uint64
 	trial       *wire.Trial
 	requestID   string
@@ -80,6 +81,13 @@ func ContentType(kind string) WriteOption { return func(o *writeOptions) { o.con
 // Reason adds a note to the key's history that says why you make the change. It can have up to 256
 // bytes of UTF-8.
 func Reason(text string) WriteOption { return func(o *writeOptions) { o.reason = text } }
+
+// Now gives a write to all consumers at once, past canaries and stages, for example a kill switch. It spreads no other
+// write. Put, Delete, PutWithTTL, Txn, Batch and Rollback accept it. It needs the right rollout on the keys' folders.
+//
+// The call does not wait for the consumers; see [Client.WriteProgress]. A node older than release 0.13.0 stores an
+// ordinary write, and the field Now of the result is then false.
+func Now() WriteOption { return func(o *writeOptions) { o.now = true } }
 
 // Sequence is for many Puts and Deletes under one lock that must take effect in order. Number them
 // from 1. The store then applies each number once and refuses gaps with a [SequenceError]. It only
@@ -147,7 +155,9 @@ func write[T any](ctx context.Context, c *Client, op Call, options []WriteOption
 	if fields == nil {
 		fields = new(link.Call)
 	} else if fields.Op == link.Put {
-		accepted |= optContentType
+		accepted |= optContentType | optNow
+	} else {
+		accepted |= optNow
 	}
 	if err := opts.allow("this call", accepted); err != nil {
 		return nil, err
@@ -160,6 +170,9 @@ func write[T any](ctx context.Context, c *Client, op Call, options []WriteOption
 	fields.ContentType, fields.Reason = strings.Trim(opts.contentType, " "), strings.Trim(opts.reason, " ")
 	if op.compact == nil {
 		op.Header = fields.Header()
+	} else if opts.now { // the compact form has no field for it
+		op.compact = nil
+		op.Path, op.Query, op.Header, op.Body = fields.HTTP()
 	}
 	opts.setRequestFields(&op)
 	done, a, err := doJSON[T](ctx, c, op)
@@ -182,6 +195,9 @@ func (o *writeOptions) setRequestFields(op *Call) {
 	}
 	if o.partOf != "" && op.compact == nil {
 		op.Header.Set(wire.HeaderChangeID, o.partOf)
+	}
+	if o.now {
+		op.Header.Set(wire.HeaderNow, "true")
 	}
 	op.WithRequestID = o.sequence == 0 || o.requestID != ""
 	if !op.WithRequestID {

@@ -21,11 +21,13 @@ const (
 	optPartOf
 	optAsRollback
 	optOnly
+	optNow
 )
 
 // optionNames are in the order of the bits.
 var optionNames = [...]string{
 	"Fence", "several tokens, as a Txn does", "Sequence", "If", "IfUnchanged", "ContentType", "Reason", "PartOf", "AsRollback", "Only",
+	"Now",
 }
 
 // allow returns an error if method got an option that it would drop. Each call lists what it accepts, so that it
@@ -53,7 +55,8 @@ func (o *writeOptions) given() optionSet {
 		optReason.when(o.reason != "") |
 		optPartOf.when(o.partOf != "") |
 		optAsRollback.when(o.rollback) |
-		optOnly.when(o.only != nil)
+		optOnly.when(o.only != nil) |
+		optNow.when(o.now)
 }
 
 func (s optionSet) when(isGiven bool) optionSet {

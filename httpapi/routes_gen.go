@@ -24,18 +24,18 @@ func (g groups) routes() []route {
 			},
 			{
 				method: "PUT", serve: g.keys.PutKey, needs: onKey(fsm.RightWrite), traits: call.Ordinary,
-				headers: []string{"Fence-Token", "Fence-Sequence", "If-Match", "If-None-Match", "Idempotency-Key", "Request-Id", "Request-Base", "Change-Reason"},
+				headers: []string{"Fence-Token", "Fence-Sequence", "If-Match", "If-None-Match", "Idempotency-Key", "Request-Id", "Request-Base", "Change-Reason", "Change-Now"},
 			},
 			{
 				method: "DELETE", serve: g.keys.DeleteKey, needs: onKey(fsm.RightWrite), traits: call.Ordinary,
-				headers: []string{"Fence-Token", "Fence-Sequence", "If-Match", "If-None-Match", "Idempotency-Key", "Request-Id", "Request-Base", "Change-Reason"},
+				headers: []string{"Fence-Token", "Fence-Sequence", "If-Match", "If-None-Match", "Idempotency-Key", "Request-Id", "Request-Base", "Change-Reason", "Change-Now"},
 			},
 		}},
 		{"/v1/txn", "", []endpoint{
 			{
 				method: "POST", serve: g.keys.Txn, needs: authenticated, traits: call.Ordinary,
 				params:  []string{"dry-run", "undo"},
-				headers: []string{"Idempotency-Key", "Request-Id", "Request-Base", "Change-Reason", "Change-Id"},
+				headers: []string{"Idempotency-Key", "Request-Id", "Request-Base", "Change-Reason", "Change-Now", "Change-Id"},
 			},
 		}},
 		{"/v1/history", "", []endpoint{
@@ -54,7 +54,7 @@ func (g groups) routes() []route {
 			{
 				method: "POST", serve: g.keys.Rollback, needs: onRollback, traits: call.Ordinary,
 				params:  []string{"dry-run"},
-				headers: []string{"Idempotency-Key", "Request-Id", "Request-Base", "Change-Reason"},
+				headers: []string{"Idempotency-Key", "Request-Id", "Request-Base", "Change-Reason", "Change-Now"},
 			},
 		}},
 		{"/v1/erase/", anySegments, []endpoint{
@@ -78,7 +78,7 @@ func (g groups) routes() []route {
 		{"/v1/batch", "", []endpoint{
 			{
 				method: "POST", serve: g.keys.ServeBatch, needs: authenticated, traits: call.Ordinary,
-				headers: []string{"Idempotency-Key", "Request-Id", "Request-Base", "Change-Reason", "Change-Id"},
+				headers: []string{"Idempotency-Key", "Request-Id", "Request-Base", "Change-Reason", "Change-Now", "Change-Id"},
 			},
 		}},
 		{"/v1/watch", "", []endpoint{
@@ -91,7 +91,7 @@ func (g groups) routes() []route {
 		{"/v1/acquire/", anySegments, []endpoint{
 			{
 				method: "POST", serve: g.locks.AcquireLock, needs: onResource(fsm.RightLock), traits: call.WaitsForLock | call.TakesReports,
-				headers: []string{"Idempotency-Key", "Request-Id", "Request-Base", "Change-Reason", "Prefer"},
+				headers: []string{"Idempotency-Key", "Request-Id", "Request-Base", "Change-Reason", "Change-Now", "Prefer"},
 			},
 		}},
 		{"/v1/renew/", anySegments, []endpoint{
@@ -221,7 +221,7 @@ func (g groups) routes() []route {
 		{"/v1/rollouts/", anySegments, []endpoint{
 			{
 				method: "GET", serve: g.keys.GetRollout, needs: onResource(fsm.RightRead), traits: call.Ordinary,
-				params: []string{"limit", "consistency", "stages"},
+				params: []string{"limit", "consistency", "stages", "write"},
 			},
 		}},
 		{"/v1/admission", "", []endpoint{

@@ -21,12 +21,28 @@ func RollbackID(prefix string, to uint64) uint64 {
 	return idOf(fmt.Sprint("rollback ", to, " ", prefix))
 }
 
-// UrgentID returns the fsm.Request.PartOf of a change that needs no canary. name tells it from other changes. The
-// mark is an even number, which no other ID is. So it is stored with the values in one step, at every level from 3 on.
-func UrgentID(name string) uint64 { return max(idOf("urgent "+name)-1, 2) }
+// The lowest two bits of an fsm.Request.PartOf say what kind of change it names. So that is stored with the values in
+// one step, at every level from 3 on. All odd numbers name an ordinary change in parts.
+const (
+	kindBits    = 0b11
+	urgentWhole = 0b10
+)
 
-// IsUrgent reports whether a value was written with an UrgentID.
+// UrgentID returns the fsm.Request.PartOf of a change that needs no canary, and has no further parts. name tells it
+// from other changes.
+func UrgentID(name string) uint64 { return idOf("urgent "+name)&^kindBits | urgentWhole }
+
+// UrgentPartID returns what replaces the ID of a change in parts if that needs no canary.
+func UrgentPartID(id uint64) uint64 { return max(id&^kindBits, kindBits+1) }
+
+// IsUrgent reports whether a value was written with an UrgentID or an UrgentPartID.
 func IsUrgent(v *fsm.Value) bool { return v.PartOf != 0 && v.PartOf%2 == 0 }
+
+// IsPart reports whether a value belongs to a change that may have further parts.
+func IsPart(v *fsm.Value) bool { return v.PartOf != 0 && v.PartOf&kindBits != urgentWhole }
+
+// IsPartOf reports whether a value belongs to the change with an ID, urgent or not.
+func IsPartOf(v *fsm.Value, id uint64) bool { return v.PartOf == id || v.PartOf == UrgentPartID(id) }
 
 func idOf(text string) uint64 {
 	sum := sha256.Sum256([]byte(text))
@@ -54,7 +70,7 @@ func (in Scope) WholeChanges(s *fsm.State, prefix string, upTo uint64) iter.Seq[
 }
 
 func isSameChange(a, b *fsm.Value) bool {
-	return a.PartOf != 0 && a.PartOf == b.PartOf && a.Sender() == b.Sender()
+	return IsPart(a) && a.PartOf == b.PartOf && a.Sender() == b.Sender()
 }
 
 // Split divides writes into parts that fit into a transaction. describe returns the bytes of a write, and the

@@ -33,8 +33,8 @@ func FindUndo(s *fsm.State, prefix string) (Undo, bool) {
 		return u, true
 	}
 	for part := range Tree.Changes(s, prefix, u.To) {
-		if v := part[0].Value; v.PartOf != u.Last.PartOf { // otherwise somebody else has begun this rollback
-			if to := undoAt(s, prefix, v.Revision).To; u.Last.PartOf == RollbackID(prefix, to) {
+		if v := part[0].Value; UrgentPartID(v.PartOf) != UrgentPartID(u.Last.PartOf) { // otherwise somebody else has begun this rollback
+			if to := undoAt(s, prefix, v.Revision).To; IsPartOf(u.Last, RollbackID(prefix, to)) {
 				return Undo{To: to, Last: u.Last}, true
 			}
 			break
@@ -45,7 +45,7 @@ func FindUndo(s *fsm.State, prefix string) (Undo, bool) {
 
 // IsOfRollbackInParts reports whether the last change is a rollback in parts, finished or not.
 func (u Undo) IsOfRollbackInParts() bool {
-	return u.Last != nil && u.Last.PartOf != 0 && IsRollback(u.Last)
+	return u.Last != nil && IsPart(u.Last) && IsRollback(u.Last)
 }
 
 // undoAt returns the Undo of the newest change up to a revision.
@@ -63,7 +63,7 @@ func undoAt(s *fsm.State, prefix string, upTo uint64) (u Undo) {
 		first, u.To = v, v.Revision-1
 		puts = puts || slices.ContainsFunc(part, func(w Write) bool { return !w.Value.Deleted })
 	}
-	if first == nil || first.PartOf == 0 {
+	if first == nil || !IsPart(first) {
 		return u
 	}
 	// Under another lock, the same change may have been made once before. Under the same one, it is an earlier part.
@@ -89,7 +89,7 @@ func SkipParts(s *fsm.State, prefix string, since, id uint64) uint64 {
 	last := since
 	for e := range ScanEntries(s, prefix) {
 		if changed := s.TreeChanged(e).Revision; changed > since {
-			if v, _ := s.TreeValueAt(e, changed); v == nil || v.PartOf != id {
+			if v, _ := s.TreeValueAt(e, changed); v == nil || !IsPartOf(v, id) {
 				return since
 			}
 			last = max(last, changed)
@@ -102,7 +102,7 @@ func SkipParts(s *fsm.State, prefix string, since, id uint64) uint64 {
 // pushed the value out of the key's history. But then it has written the same one.
 func (in Scope) valueAt(s *fsm.State, prefix string, e *fsm.Entry, revision uint64) (*fsm.Value, bool) {
 	v, known := in.keptAt(s, e, revision)
-	if !known && e.Now.PartOf == RollbackID(prefix, revision) {
+	if !known && IsPartOf(e.Now, RollbackID(prefix, revision)) {
 		return e.Now, true
 	}
 	return v, known

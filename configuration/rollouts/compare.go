@@ -55,7 +55,7 @@ func (s suspect) firstWrite() *fsm.Value { return s.writes[len(s.writes)-1] }
 type changeID struct{ revision, partOf, token uint64 }
 
 func changeOf(v *fsm.Value) changeID {
-	if v.PartOf != 0 {
+	if history.IsPart(v) {
 		return changeID{partOf: v.PartOf, token: v.Token}
 	}
 	return changeID{revision: v.Revision}

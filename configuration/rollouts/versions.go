@@ -87,7 +87,7 @@ func (p *past) of(layer string) *layerPast {
 	for e := range history.ScanEntries(p.s, layer) {
 		l.lastWrites = append(l.lastWrites, write{e.Key, e.Now.Revision})
 		for v := range p.s.Values(e) {
-			l.stamps = append(l.stamps, stamp{v.Revision, v.WallMs, v.PartOf != 0})
+			l.stamps = append(l.stamps, stamp{v.Revision, v.WallMs, history.IsPart(v)})
 			if !v.Leased {
 				l.changes = append(l.changes, v.Revision)
 			}

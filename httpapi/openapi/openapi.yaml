@@ -246,6 +246,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
         - $ref: '#/components/parameters/RequestBase'
         - $ref: '#/components/parameters/ChangeReason'
+        - $ref: '#/components/parameters/ChangeNow'
       requestBody:
         required: true
         content:
@@ -301,6 +302,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
         - $ref: '#/components/parameters/RequestBase'
         - $ref: '#/components/parameters/ChangeReason'
+        - $ref: '#/components/parameters/ChangeNow'
       responses:
         '200':
           description: The key was deleted.
@@ -344,6 +346,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
         - $ref: '#/components/parameters/RequestBase'
         - $ref: '#/components/parameters/ChangeReason'
+        - $ref: '#/components/parameters/ChangeNow'
         - $ref: '#/components/parameters/ChangeId'
       requestBody:
         required: true
@@ -472,6 +475,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
         - $ref: '#/components/parameters/RequestBase'
         - $ref: '#/components/parameters/ChangeReason'
+        - $ref: '#/components/parameters/ChangeNow'
       requestBody:
         required: true
         content:
@@ -602,6 +606,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
         - $ref: '#/components/parameters/RequestBase'
         - $ref: '#/components/parameters/ChangeReason'
+        - $ref: '#/components/parameters/ChangeNow'
         - $ref: '#/components/parameters/ChangeId'
       requestBody:
         required: true
@@ -682,6 +687,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
         - $ref: '#/components/parameters/RequestBase'
         - $ref: '#/components/parameters/ChangeReason'
+        - $ref: '#/components/parameters/ChangeNow'
         - name: Prefer
           in: header
           description: >-
@@ -1434,13 +1440,19 @@ paths:
           description: Add what a pipeline must know for a rollout in stages.
           allowEmptyValue: true
           schema: {type: boolean}
+        - name: write
+          in: query
+          description: >-
+            The revision of a write. The response then says only which consumers have that write,
+            and the resource may also be its key.
+          schema: {type: integer, format: int64}
       responses:
         '200':
-          description: The consumers, and the latest rollout.
+          description: The consumers and the latest rollout, or the progress of a write.
           headers: *readHeaders
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/RolloutStatus'}
+              schema: {$ref: '#/components/schemas/RolloutResult'}
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /v1/admission:
@@ -2632,6 +2644,15 @@ components:
         Any name. Writes of one author that follow each other with the same name are one change in a
         tree's history, and are rolled back together. It has no effect below level 3.
       schema: {type: string}
+    ChangeNow:
+      name: Change-Now
+      in: header
+      description: >-
+        `true` gives this write to all consumers at once, past canaries and stages. It spreads no
+        other write. It needs the right `rollout` on the folders of its keys, and cluster level 3. An
+        acquire accepts it only with a `key` that has no lasting value. The response then has `now`,
+        unless the node is older than release 0.13.0 and has ignored the header.
+      schema: {type: boolean}
     ChangeReason:
       name: Change-Reason
       in: header
@@ -2806,6 +2827,7 @@ components:
         clockMs: {type: integer, format: int64, description: The cluster's own clock.}
         at: {type: string, format: date-time}
         node: {type: string, description: The node that responded.}
+        now: {type: boolean, description: The node has honoured `Change-Now`.}
 
     Read:
       description: Part of every response to a read.
@@ -2884,6 +2906,7 @@ components:
         version: {type: integer, format: int64, description: How often the key was written.}
         deleted: {type: boolean, description: This version is a delete.}
         leased: {type: boolean, description: 'The key expires, so it is not part of its tree.'}
+        now: {type: boolean, description: It was written with `Change-Now`. Only an `Entry` says so.}
         expired: {type: boolean, description: This delete is an expiry. From cluster level 3 on.}
         kind: {type: string, description: As in `TxnOp`.}
         contentType: {type: string}
@@ -3072,6 +3095,7 @@ components:
           description: >-
             It has returned a tree to an earlier revision. For a change from before level 3, only its
             reason says so.
+        now: {type: boolean, description: It was written with `Change-Now`.}
         partial:
           type: boolean
           description: Keys may be missing, and an `update` may have been an `add`.
@@ -4300,6 +4324,41 @@ components:
       properties:
         revision: {type: integer, format: int64}
         held: {type: array, items: {type: integer, format: int64}}
+
+    RolloutResult:
+      description: "`WriteProgress` with `write`, otherwise `RolloutStatus`."
+      oneOf:
+        - $ref: '#/components/schemas/RolloutStatus'
+        - $ref: '#/components/schemas/WriteProgress'
+
+    WriteProgress:
+      description: Which consumers have one write.
+      allOf:
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [state, summary, consumers, have]
+          properties:
+            state:
+              type: string
+              description: >-
+                Ask again while it is `spreading`. It is `refused` if the write's canary has failed,
+                `blocked` if those who lack it can't take it until somebody helps, and `unwatched`
+                if no consumer follows the keys.
+              x-extensible-enum: [unwatched, spreading, arrived, refused, blocked]
+            summary: {type: string, description: "In whole sentences, for people."}
+            now: {type: boolean, description: It was written with `Change-Now`.}
+            consumers: {type: integer, format: int64, description: How many follow one of its keys.}
+            have: {type: integer, format: int64, description: "How many of those run it, or a later write of the same keys."}
+            failing: {type: integer, format: int64, description: How many have it and fail their health check.}
+            lacking: {type: array, items: {type: string}, description: The names of at most 10 that lack it.}
+            canaries:
+              type: array
+              description: Those that try it, or that block it.
+              items: {$ref: '#/components/schemas/Canary'}
+            undo:
+              type: array
+              description: If it is refused or blocked, these rollbacks together lead to the released values.
+              items: {$ref: '#/components/schemas/Undo'}
 
     RolloutStatus:
       description: The consumers of a prefix.

@@ -34,6 +34,7 @@ type TreeChange struct {
 	Holder    string       `json:"holder,omitempty"` // of the lock with this token
 	RequestID string       `json:"requestId,omitempty"`
 	Rollback  bool         `json:"rollback,omitempty"` // it has returned a tree to an earlier revision
+	Now       bool         `json:"now,omitempty"`      // it was written with HeaderNow
 	Partial   bool         `json:"partial,omitempty"`  // keys may be missing, and an update may have been an add
 	Keys      []ChangedKey `json:"keys"`
 

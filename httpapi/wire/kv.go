@@ -14,6 +14,7 @@ type Receipt struct {
 	ClockMs   int64   `json:"clockMs"`
 	At        string  `json:"at,omitempty"`
 	Node      string  `json:"node"`
+	Now       bool    `json:"now,omitempty"` // the write is urgent, see HeaderNow. An older node ignores that header
 }
 
 // Written answers a put or delete.
@@ -89,6 +90,7 @@ type ValueMeta struct {
 	Version     uint64 `json:"version"`
 	Deleted     bool   `json:"deleted,omitempty"` // this version is a delete
 	Leased      bool   `json:"leased,omitempty"`  // the key expires, so it is not part of its tree
+	Now         bool   `json:"now,omitempty"`     // it was written with HeaderNow; only in an Entry
 	Expired     bool   `json:"expired,omitempty"` // this delete came by itself, and not by a release; from cluster level 3 on
 	ContentType string `json:"contentType,omitempty"`
 	Kind        string `json:"kind,omitempty"` // see TxnOp.Kind

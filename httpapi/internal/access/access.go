@@ -6,6 +6,7 @@ import (
 	"crypto/subtle"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -365,6 +366,25 @@ func (a *Checker) RequireKey(c *call.Call, op *fsm.Acquire) error {
 	}
 	c.Needs, c.Permission = fsm.Needs(op), call.Permission{}
 	return a.Require(c)
+}
+
+// RequireRollout checks the right rollout on the folders of some keys or prefixes, which an urgent write needs.
+func (a *Checker) RequireRollout(c *call.Call, written []string) error {
+	needs := slices.Clone(c.Needs)
+	seen := map[string]bool{}
+	for _, key := range written {
+		if folder := key[:strings.LastIndex(key, "/")+1]; !seen[folder] {
+			seen[folder] = true
+			// As a need for a report, it is also met by the grants that include the right rollout.
+			needs = append(needs, fsm.Need{Right: fsm.RightWrite, Key: wire.RolloutPrefix + folder + wire.ConsumerInfix + "ID"})
+		}
+	}
+	c.Needs, c.Permission = needs, call.Permission{}
+	err := a.Require(c)
+	if p, ok := errors.AsType[*problem.Problem](err); ok && p.Code == wire.CodeForbidden && fsm.IsReport(p.Facts.Key) {
+		p.Detail += ", or write without " + wire.HeaderNow + " (--now), and let a canary try it first"
+	}
+	return err
 }
 
 // RequireTreeReads refuses a tree schema unless the caller may read its trees. The schema is compared

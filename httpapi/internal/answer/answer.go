@@ -219,6 +219,7 @@ func (a *Sender) decisionBody(c *call.Call, d *fsm.Decision) any {
 	receipt := wire.Receipt{
 		Outcome: wire.Applied, Replayed: d.Outcome == fsm.OutcomeReplayed,
 		RequestID: d.RequestID, Revision: d.Revision, ClockMs: d.ClockMs, At: wire.FormatTime(d.WallMs), Node: a.name,
+		Now: c.IsUrgent,
 	}
 	switch d.Op {
 	case fsm.KindPut, fsm.KindDelete:

@@ -54,6 +54,7 @@ type auditLine struct {
 	More     *call.KeyRange `json:"more,omitempty"`
 	Prefixes []string       `json:"prefixes,omitempty"` // under which any key may have changed
 	Outcome  wire.Outcome   `json:"outcome,omitempty"`  // of a change of keys
+	Now      bool           `json:"now,omitempty"`      // that change is urgent
 
 	Approximate bool              `json:"approximate,omitempty"` // see call.AccessChange.Exact
 	Changes     []json.RawMessage `json:"changes,omitempty"`     // each is an accessChange
@@ -139,7 +140,7 @@ func (a *auditor) describe(c *call.Call, code wire.Code, key string, revision ui
 		At: time.Now().UTC(), Node: a.node, Principal: principalFor(c, key), Credential: c.Who.Credential, Address: call.AddressOf(c.Request),
 		Method: c.Method, Route: c.Route, Key: key[:min(len(key), fsm.MaxKeyBytes)], Code: code, Revision: revision,
 	}
-	line.Person = personOf(c.Person)
+	line.Person, line.Now = personOf(c.Person), c.IsUrgent
 	for _, name := range c.Names[:min(len(c.Names), fsm.MaxEventNames)] {
 		line.Names = append(line.Names, problem.Truncate(name)) // a stranger may have chosen it
 	}

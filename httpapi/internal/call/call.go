@@ -34,6 +34,7 @@ type Call struct {
 
 	AnswerHeaders headerValues
 	Warning       string // for the body of the response to a write
+	IsUrgent      bool   // the node has honoured wire.HeaderNow
 	KeyPending    bool   // for the body of the response to an acquire
 	Reads         *Reads // for the audit log; nil unless the node audits reads and the endpoint returns values
 

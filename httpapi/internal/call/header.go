@@ -15,7 +15,8 @@ import (
 // accept it. Request-Id is not among them, because tracers add it to every request.
 var protocolHeaders = []string{
 	wire.HeaderToken, wire.HeaderIdempotencyKey, wire.HeaderRequestBase,
-	wire.HeaderSequence, wire.HeaderIfMatch, wire.HeaderIfNoneMatch, wire.HeaderReason, wire.HeaderChangeID, wire.HeaderLastEventID,
+	wire.HeaderSequence, wire.HeaderIfMatch, wire.HeaderIfNoneMatch, wire.HeaderReason, wire.HeaderChangeID, wire.HeaderNow,
+	wire.HeaderLastEventID,
 	"If-Unmodified-Since", // no endpoint accepts it, because two values can have the same date
 }
 
@@ -94,7 +95,16 @@ func (c *Call) StoreRequest() (fsm.Request, error) {
 	if !IsReason(reason) {
 		return fsm.Request{}, problem.Invalid(wire.HeaderReason, "must be UTF-8 without control characters")
 	}
+	if now, given := HeaderValue(c.Header, wire.HeaderNow); given && now != "true" && now != "false" {
+		return fsm.Request{}, problem.Invalid(wire.HeaderNow, "must be true or false")
+	}
 	return c.NewRequest(base, hasBase, reason), nil
+}
+
+// WantsNow reports whether the caller asks for an urgent write. StoreRequest refuses a wrong value of that header.
+func (c *Call) WantsNow() bool {
+	now, _ := HeaderValue(c.Header, wire.HeaderNow)
+	return now == "true"
 }
 
 // IsReason reports whether text may be the reason of a change.

@@ -82,11 +82,11 @@ func treeChange(writes []history.Write, after, completeFrom uint64) *wire.TreeCh
 	change := &wire.TreeChange{
 		Revision: meta.Revision, At: meta.At, Author: meta.Author, Person: meta.Person, Reason: meta.Reason,
 		Token: meta.Token, Holder: meta.Holder, RequestID: meta.RequestID, Rollback: history.IsRollback(writes[0].Value),
-		Partial: first.Revision <= completeFrom, MoreKeys: map[string]int{},
+		Now: history.IsUrgent(writes[0].Value), Partial: first.Revision <= completeFrom, MoreKeys: map[string]int{},
 	}
 	listed := map[string]int{}
 	for _, one := range writes {
-		if first.PartOf != 0 && one.Value.Revision != change.FirstRevision {
+		if history.IsPart(first) && one.Value.Revision != change.FirstRevision {
 			change.Parts, change.FirstRevision = change.Parts+1, one.Value.Revision
 		}
 		switch did := action(one.Created, one.Value.Deleted); {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/configuration/schema"
 	"github.com/fencekv/fencekv/fsm"
@@ -215,20 +216,27 @@ func sendValue(w http.ResponseWriter, c *call.Call, v *fsm.Value) {
 
 // entryOf describes a key with its newest earlier values.
 func entryOf(state *fsm.State, e *fsm.Entry, maxToken uint64, by *fsm.Enforcement, read wire.Read) *wire.Entry {
-	history := make([]wire.ValueMeta, 0, len(e.Earlier))
+	earlier := make([]wire.ValueMeta, 0, len(e.Earlier))
 	for v := range state.Values(e) {
-		if len(history) == wire.MaxPage {
+		if len(earlier) == wire.MaxPage {
 			break
 		}
 		if v != e.Now {
-			history = append(history, view.Meta(v))
+			earlier = append(earlier, describeVersion(v))
 		}
 	}
 	return &wire.Entry{
-		Key: e.Key, CreateRevision: e.CreateRevision, ValueMeta: view.Meta(e.Now),
-		MaxToken: maxToken, EnforcedBy: view.Enforcement(by), History: history, Read: read,
+		Key: e.Key, CreateRevision: e.CreateRevision, ValueMeta: describeVersion(e.Now),
+		MaxToken: maxToken, EnforcedBy: view.Enforcement(by), History: earlier, Read: read,
 		FailedRollouts: rollouts.NewOutcomes(state).FailedVersions(e),
 	}
+}
+
+// describeVersion is view.Meta for the history of a key.
+func describeVersion(v *fsm.Value) wire.ValueMeta {
+	meta := view.Meta(v)
+	meta.Now = history.IsUrgent(v)
+	return meta
 }
 
 // describeLease adds the lease with which the key of e ends, if there is one.

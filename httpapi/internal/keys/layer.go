@@ -78,7 +78,7 @@ func summarizeLayer(state *fsm.State, prefix, consumer string, hold *canaries.Ho
 		if !e.Now.Deleted {
 			s.stored = storedKeys{s.stored.count + 1, max(s.stored.newest, e.Now.Revision)}
 		}
-		if e.Now.PartOf != 0 {
+		if history.IsPart(e.Now) {
 			s.newestPart = max(s.newestPart, e.Now.Revision)
 		}
 		v := layer.valueOf(e)

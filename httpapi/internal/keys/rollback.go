@@ -87,6 +87,11 @@ func (r *rollback) serve(w http.ResponseWriter, state *fsm.State, read wire.Read
 		return err
 	}
 	plan, err := r.plan(state)
+	if r.c.WantsNow() && !r.dryRun {
+		if refusal := r.h.Submitter.MarkUrgent(r.c, &r.request, r.prefix); refusal != nil {
+			return refusal
+		}
+	}
 	if !r.dryRun && isDecided(state, r.request, r.txn(nil)) {
 		r.since = neverUnchanged
 		return r.h.Submitter.Propose(w, r.c, fsm.NewDerivedCommand(r.request, r.txn(nil), r.intent()))

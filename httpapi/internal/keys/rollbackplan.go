@@ -42,7 +42,7 @@ func planRollback(state *fsm.State, prefix string, revision *uint64) (_ *rollbac
 	if p.changes, err = history.Rollback(state, prefix, p.to); err != nil {
 		return nil, goneProblem(err, history.Tree, state, prefix)
 	}
-	p.resumes = len(p.changes) > 0 && undo.Last != nil && undo.Last.PartOf == p.id()
+	p.resumes = len(p.changes) > 0 && undo.Last != nil && history.IsPartOf(undo.Last, p.id())
 	if revision == nil {
 		err = p.checkUndo(undo)
 		if !p.resumes && p.takesBackRollback(undo) {
@@ -73,7 +73,7 @@ func planRevert(state *fsm.State, prefix string, only []uint64) (_ *rollbackPlan
 		return nil, goneProblem(err, history.Tree, state, prefix)
 	}
 	undo, _ := history.FindUndo(state, prefix)
-	p.resumes = len(p.changes) > 0 && undo.Last != nil && undo.Last.PartOf == p.id()
+	p.resumes = len(p.changes) > 0 && undo.Last != nil && history.IsPartOf(undo.Last, p.id())
 	p.parts, p.divided = history.SplitRollback(state, p.changes)
 	return p, nil
 }

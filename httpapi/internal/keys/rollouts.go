@@ -20,6 +20,9 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 	if err != nil {
 		return err
 	}
+	if c.Query.Has("write") {
+		return h.getWriteProgress(w, c, prefix)
+	}
 	if !strings.HasSuffix(prefix, "/") {
 		return problem.Invalid("prefix", "must end in a slash")
 	}
@@ -48,6 +51,34 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 		}
 	}
 	list.Send(w, status)
+	return nil
+}
+
+// getWriteProgress says which consumers have one write of a key, or of the keys under a prefix.
+func (h *Handlers) getWriteProgress(w http.ResponseWriter, c *call.Call, name string) error {
+	revision, _, err := c.QueryNumber("write")
+	if err != nil {
+		return err
+	}
+	if c.Query.Has("stages") {
+		return problem.Invalid("write", "can't be combined with stages")
+	}
+	state, read, _, err := h.readRollouts(w, c)
+	if err != nil {
+		return err
+	}
+	if revision == 0 || revision > state.Revision() {
+		return problem.Invalid("write", "must be a revision from 1 to that of the store, %d", state.Revision())
+	}
+	q := h.CompleteQuery(c.Context(), state, c.Who, rollouts.Query{Prefix: name})
+	progress := q.WriteProgress(state, revision, func() []wire.Canary {
+		status := &wire.RolloutStatus{Prefix: name, Counts: wire.ConsumerCounts{Waiting: 1}}
+		canaries.AddToStatus(state, status, q.Homes, q.Now, q.MayRead)
+		return status.Canaries
+	})
+	progress.Read = read
+	c.Ticket.EndBuilding()
+	call.SendOK(w, progress)
 	return nil
 }
 

@@ -86,7 +86,7 @@ type forwarding struct {
 type forwardingKey struct{}
 
 // forwardedHeaders are the headers that the leader needs, apart from the request ID.
-var forwardedHeaders = []string{wire.HeaderRequestBase, wire.HeaderReason, "Content-Type", cluster.HeaderKnownLevel}
+var forwardedHeaders = []string{wire.HeaderRequestBase, wire.HeaderReason, wire.HeaderNow, "Content-Type", cluster.HeaderKnownLevel}
 
 // ToLeader forwards a request to the leader, once, and answers with the leader's answer. ctx is that of c,
 // or ends sooner. If the request reaches no leader, it answers nothing and returns errNoLeader.

@@ -60,6 +60,9 @@ func (h *Submitter) Submit(w http.ResponseWriter, c *call.Call, op fsm.Op) error
 	if name, _ := call.HeaderValue(c.Header, wire.HeaderChangeID); name != "" && h.hasLevel3() {
 		request.PartOf = history.ChangeID(name)
 	}
+	if err := h.markOp(c, &request, op); err != nil {
+		return err
+	}
 	command := fsm.NewCommand(request, op)
 	if acquire, ok := op.(*fsm.Acquire); ok && acquire.WaitMs > 0 {
 		return h.submitWaiting(w, c, command, time.Duration(acquire.WaitMs)*time.Millisecond)
@@ -88,6 +91,7 @@ func (h *Submitter) Propose(w http.ResponseWriter, c *call.Call, command *fsm.Co
 	if err != nil {
 		return problem.WithOutcome(h.doubtFullDisk(c, command, err))
 	}
+	c.IsUrgent = c.IsUrgent && !h.isReplayOfOrdinary(command.Op, &decision)
 	c.Warning = strings.Join(schema.Warnings(h.node, command.Op), "\n")
 	return h.answers.SendDecision(w, c, &decision)
 }

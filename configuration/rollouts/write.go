@@ -1,0 +1,302 @@
+package rollouts
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/configuration/history"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// WriteProgress says which consumers have the write of a revision. q.Prefix is its key, or a prefix that ends in a
+// slash. findCanaries returns the canaries of q.Prefix, and is called only if they matter.
+func (q Query) WriteProgress(s *fsm.State, revision uint64, findCanaries func() []wire.Canary) *wire.WriteProgress {
+	w := &spread{s: s, revision: revision, mayRead: q.MayRead, keysOf: map[*service][]writtenKey{}, brought: map[string]bool{}}
+	if homes, _ := q.Index.choose(s, q.Prefix, q.Written); len(homes) > 0 {
+		w.findKeys(q.Prefix)
+		w.findConsumers(collectHomes(s, q.Now, homes))
+	}
+	if len(w.consumers) == 0 {
+		return &wire.WriteProgress{State: wire.WriteUnwatched, Summary: "No consumer reports that it follows this write."}
+	}
+	if slices.ContainsFunc(w.consumers, func(c receiver) bool { return !c.works }) {
+		w.canaries = findCanaries()
+	}
+	return w.describe()
+}
+
+// spread has the facts about one write.
+type spread struct {
+	s        *fsm.State
+	revision uint64
+	mayRead  func(key string) bool
+
+	keys      []writtenKey
+	isUrgent  bool
+	consumers []receiver // by name
+	canaries  []wire.Canary
+
+	// Thousands of consumers share these.
+	keysOf  map[*service][]writtenKey
+	brought map[string]bool // results of brings
+}
+
+// writtenKey is a key of the write.
+type writtenKey struct {
+	*fsm.Entry
+	writes []uint64 // this one, and the later ones that replace it
+}
+
+// receiver is the newest process of a consumer that follows a key of the write.
+type receiver struct {
+	*process
+	got   bool // its last report is about keys with the write
+	works bool // it has been healthy with the write
+}
+
+func (c receiver) failsCheck() bool {
+	return c.got && c.end == running && (c.Sick || c.CheckFailure != "")
+}
+
+// rejects reports whether it has refused keys with the write, or has ended with them.
+func (c receiver) rejects() bool {
+	refuses := c.State == wire.ConsumerRefused && !c.Sick
+	return c.got && (refuses || c.end != running)
+}
+
+func (w *spread) findKeys(name string) {
+	if !strings.HasSuffix(name, "/") {
+		if e := w.s.Entry(name); e != nil && e.Now.Revision >= w.revision {
+			w.addKey(e) // also if later writes have pushed this one out of its history
+		}
+		return
+	}
+	for e := range history.ScanEntries(w.s, name) {
+		if v, kept := e.At(w.revision); kept && v.Revision == w.revision {
+			w.addKey(e)
+		}
+	}
+}
+
+func (w *spread) addKey(e *fsm.Entry) {
+	k := writtenKey{e, []uint64{w.revision}}
+	for v := range w.s.Values(e) {
+		if v.Revision <= w.revision {
+			w.isUrgent = v.Revision == w.revision && history.IsUrgent(v)
+			break
+		}
+		k.writes = append(k.writes, v.Revision)
+	}
+	w.keys = append(w.keys, k)
+}
+
+func (w *spread) findConsumers(f *Fleet) {
+	var crashed []receiver
+	working := map[string]bool{} // by service
+	for _, i := range f.instances {
+		p := i.newest()
+		if p.next != nil || f.isForeign(p) || len(w.followedBy(i.service)) == 0 {
+			continue
+		}
+		c := receiver{process: p, got: w.brings(i.service, p.version()), works: w.brings(i.service, p.lastHealthy())}
+		switch {
+		case p.end == running:
+			w.consumers = append(w.consumers, c)
+			working[p.service] = working[p.service] || c.works
+		case p.end.isCrash() && c.got && !c.works:
+			crashed = append(crashed, c)
+		}
+	}
+	// A write that kills its consumers has not arrived. But if others work with it, the crash had another cause.
+	w.consumers = append(w.consumers, slices.DeleteFunc(crashed, func(c receiver) bool { return working[c.service] })...)
+	slices.SortFunc(w.consumers, func(a, b receiver) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+func (w *spread) followedBy(v *service) []writtenKey {
+	keys, known := w.keysOf[v]
+	if !known {
+		keys = slices.DeleteFunc(slices.Clone(w.keys), func(k writtenKey) bool {
+			return !slices.ContainsFunc(v.layers, func(layer string) bool { return strings.HasPrefix(k.Key, layer) })
+		})
+		w.keysOf[v] = keys
+	}
+	return keys
+}
+
+// brings reports whether a version has the write, or a later one, of each key that a service follows.
+func (w *spread) brings(of *service, v version) bool {
+	if v.has(w.revision) {
+		return true
+	}
+	id := fmt.Sprint(of.name, v)
+	result, known := w.brought[id]
+	if !known {
+		result = v.revision != 0 && !slices.ContainsFunc(w.followedBy(of), func(k writtenKey) bool {
+			// Nobody need report a key that has come and gone between two of its reads.
+			wasNeverSeen := k.Now.Deleted && k.CreateRevision > v.revision
+			return !wasNeverSeen && !slices.ContainsFunc(k.writes, v.has)
+		})
+		w.brought[id] = result
+	}
+	return result
+}
+
+// tries reports whether the write is among those that a canary tries, and whether it is the oldest of a key.
+func (w *spread) tries(c wire.Canary) (tries, isFirst bool) {
+	for _, k := range c.Keys {
+		if n := slices.Index(k.Writes, w.revision); n >= 0 {
+			tries, isFirst = true, isFirst || n == 0
+		}
+	}
+	isUnlisted := len(c.Keys) == 0 || c.MoreKeys > 0
+	return tries || isUnlisted && c.Revision == w.revision, isFirst
+}
+
+// hasFailedWithIt reports whether a canary's failure is about the write. One that has failed with an earlier write of
+// the key may not have seen this one yet, which may be the correction.
+func (w *spread) hasFailedWithIt(c wire.Canary) bool {
+	_, isFirst := w.tries(c)
+	return c.HasFailed() && (isFirst || slices.ContainsFunc(w.consumers, func(r receiver) bool {
+		return r.Name == c.Name && (r.rejects() || r.got && r.Sick)
+	}))
+}
+
+// has reports whether a consumer runs the write. A first failed check is no result yet, unless nobody waits for the
+// result, or the check has been failing since an earlier write.
+func (w *spread) has(c receiver) bool {
+	failsAnyway := slices.ContainsFunc(w.canaries, func(canary wire.Canary) bool {
+		tries, _ := w.tries(canary)
+		return canary.Name == c.Name && canary.Failing && !tries
+	})
+	return c.works || c.failsCheck() && (w.isUrgent || c.Sick || failsAnyway)
+}
+
+func (w *spread) describe() *wire.WriteProgress {
+	p := &wire.WriteProgress{Now: w.isUrgent, Consumers: int64(len(w.consumers))}
+	var lacking, rejecting, failing []receiver
+	for _, c := range w.consumers {
+		switch {
+		case !w.has(c):
+			lacking = append(lacking, c)
+		case !c.works:
+			failing = append(failing, c)
+		}
+		if !c.works && c.rejects() {
+			rejecting = append(rejecting, c)
+		}
+	}
+	p.Have, p.Failing = p.Consumers-int64(len(lacking)), int64(len(failing))
+	for _, c := range firstOf(lacking, maxNamed) {
+		p.Lacking = append(p.Lacking, c.Name)
+	}
+
+	trying, failed, blocking := w.sortCanaries()
+	switch {
+	case len(failed) > 0:
+		p.State, p.Canaries, p.Undo = wire.WriteRefused, failed, wire.UndoOf(failed...)
+	case len(lacking) == 0:
+		p.State = wire.WriteArrived
+	case len(trying) > 0:
+		p.State, p.Canaries = wire.WriteSpreading, trying
+	case len(blocking) > 0:
+		p.State, p.Canaries, p.Undo = wire.WriteBlocked, blocking, wire.UndoOf(blocking...)
+	case len(rejecting) == len(lacking):
+		p.State = wire.WriteBlocked
+	default:
+		p.State = wire.WriteSpreading
+	}
+	p.Summary = w.summarize(p, slices.Concat(rejecting, failing, lacking))
+	return p
+}
+
+// sortCanaries returns the canaries that still try the write, those that have failed with it, and those whose failure
+// with other writes leaves nobody to try it.
+func (w *spread) sortCanaries() (trying, failed, blocking []wire.Canary) {
+	if w.isUrgent {
+		return nil, nil, nil
+	}
+	var isBlocked, awaitsSecond bool
+	for _, c := range w.canaries {
+		tries, _ := w.tries(c)
+		switch {
+		case tries && w.hasFailedWithIt(c):
+			failed = append(failed, c)
+		case tries:
+			trying = append(trying, c)
+			awaitsSecond = awaitsSecond || c.Second
+		case c.HasFailed():
+			blocking = append(blocking, c)
+			isBlocked = isBlocked || c.Second || c.Restored
+		}
+	}
+	// The first canary may fail with a correction only because of its other keys.
+	if awaitsSecond {
+		failed = slices.DeleteFunc(failed, func(c wire.Canary) bool {
+			_, isFirst := w.tries(c)
+			return !isFirst
+		})
+	}
+	if !isBlocked {
+		blocking = nil
+	}
+	return trying, failed, blocking
+}
+
+// summarize words p. Unless a canary explains more, it names the first of some consumers that has failed.
+func (w *spread) summarize(p *wire.WriteProgress, consumers []receiver) string {
+	var text string
+	switch {
+	case p.Consumers == 1 && p.Have == 1:
+		text = "The only consumer has it."
+	case p.Consumers == 1:
+		text = "The only consumer lacks it."
+	case p.Have == p.Consumers:
+		text = fmt.Sprintf("All %d consumers have it.", p.Consumers)
+	case p.Have == 1:
+		text = fmt.Sprintf("1 of %d consumers has it.", p.Consumers)
+	default:
+		text = fmt.Sprintf("%d of %d consumers have it.", p.Have, p.Consumers)
+	}
+	if p.State == wire.WriteBlocked && len(p.Canaries) > 0 {
+		text += " Nobody else tries it, because of earlier writes."
+	}
+	for _, c := range firstOf(p.Canaries, 2) {
+		does := "tries it"
+		if c.State == wire.ConsumerWaiting {
+			does = "is about to try it"
+		}
+		text += fmt.Sprintf(" The canary %s %s.", c.Name, strings.TrimSuffix(cmp.Or(c.Failure, does), "."))
+	}
+	if len(p.Canaries) > 0 {
+		return text
+	}
+	for _, c := range consumers {
+		if failure := w.failureOf(c); failure != "" {
+			return fmt.Sprintf("%s %s %s.", text, c.Name, strings.TrimSuffix(failure, "."))
+		}
+	}
+	return text
+}
+
+// failureOf returns a clause, which is empty if nothing has failed.
+func (w *spread) failureOf(c receiver) string {
+	const sickness = "fails its health check"
+	var failure, detail string
+	switch {
+	case c.end != running:
+		failure, detail = "has ended before it was healthy", cmp.Or(c.Reason, c.CheckFailure)
+	case c.rejects():
+		failure, detail = "refuses the keys", c.Reason
+	case c.failsCheck() && c.Sick:
+		failure, detail = sickness, strings.TrimPrefix(c.Reason, sickness+": ")
+	case c.failsCheck():
+		failure, detail = "has not passed its health check yet", c.CheckFailure
+	}
+	if detail != "" && w.mayRead(c.entry.Key) {
+		return failure + ": " + detail
+	}
+	return failure
+}
