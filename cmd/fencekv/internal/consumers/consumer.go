@@ -15,6 +15,7 @@ import (
 type consumer struct {
 	trees  <-chan *client.Tree
 	order  *follow.Order
+	latest *client.Tree // that the target has got
 	settle *follow.Settling
 	turns  *turns
 
@@ -49,14 +50,13 @@ type step struct {
 	failure error // the values must be reverted
 	change  bool  // there is something to apply
 	inTurn  bool  // other instances must not apply a change at the same time
-	yields  bool  // the values are refused and stages hold a change back, so others may need the turn
 }
 
 // newConsumer starts to follow the keys from first on. Instances of the same service take turns, as many
 // as parallel at a time. At the end, cancel ctx and call turns.close.
 func newConsumer(ctx context.Context, a *cli.App, c *cli.Caller, f *follow.ConsumerFlags, first *client.Tree, service string, parallel int) *consumer {
 	return &consumer{
-		trees: f.Follow(ctx, a, c, first), emptyLayers: f.EmptyLayers, order: f.NewTreeOrder(first),
+		trees: f.Follow(ctx, a, c, first), emptyLayers: f.EmptyLayers, order: f.NewTreeOrder(first), latest: first,
 		settle: follow.NewSettling(f.Quiescence), turns: newTurns(a, c, f, service, parallel),
 	}
 }
@@ -73,12 +73,9 @@ func (c *consumer) keepUpToDate(ctx context.Context, t target) error {
 			next.failure = t.apply(ctx)
 		default:
 			if next.change {
-				c.turns.request()
+				c.turns.request(c.latest)
 			}
-			if next.yields {
-				c.turns.yield()
-			}
-			if !c.wait(t, next.yields) {
+			if !c.wait(t) {
 				return nil
 			}
 		}
@@ -91,7 +88,7 @@ func (c *consumer) keepUpToDate(ctx context.Context, t target) error {
 }
 
 // wait handles events until one of them may concern the target. It returns false if Follow has ended.
-func (c *consumer) wait(t target, yields bool) bool {
+func (c *consumer) wait(t target) bool {
 	following, irrelevant := true, false
 	events := append(t.idle(),
 		on(c.trees, func(tree *client.Tree) {
@@ -105,17 +102,11 @@ func (c *consumer) wait(t target, yields bool) bool {
 			}
 		}),
 		on(c.settle.Timer.C, func(time.Time) { c.settle.Done() }),
-		on(c.turns.noted, func(struct{}) {
-			c.turns.noted, irrelevant = nil, true
-			if yields {
-				c.turns.yield()
-			}
-		}),
 		on(c.turns.granted, func(next *turn) {
-			c.turns.lease, c.turns.note = next.lease, next.refused
+			c.turns.begin(next)
 			next.tree = c.order.AcceptRead(next.tree)
 			if next.tree != nil {
-				c.empty = nil
+				c.latest, c.empty = next.tree, nil
 			}
 			t.beginTurn(next)
 		}),
@@ -131,7 +122,7 @@ func (c *consumer) passOn(tree *client.Tree, t target) bool {
 	replaced := c.order.IsReplaced(tree)
 	newest := c.order.AcceptFollowed(tree)
 	if newest != nil {
-		c.empty = nil
+		c.latest, c.empty = newest, nil
 		t.learn(newest, replaced)
 	}
 	return newest != nil

@@ -127,15 +127,21 @@ func (r *rollout) cancelDrain(reason string) {
 // needsTurn reports whether the next instance must wait until this one works, and gets requests again.
 func (r *rollout) needsTurn() bool {
 	isAway := r.drain.phase != notDraining || r.proof.state == owedInTurn
-	return isAway && r.turns.mine()
+	isWaitedFor := r.turns.mine() || r.turns.isAtHead()
+	return isAway && isWaitedFor
 }
 
 // offerTurn gives the turn back, unless the instance still needs it. In that case, call it again after the next event.
 func (r *rollout) offerTurn() {
-	if !r.needsTurn() {
-		r.turns.giveBack()
-		r.turnIsUsed = false
+	if r.needsTurn() {
+		return
 	}
+	r.turnIsUsed = false
+	if r.failedWith != nil {
+		r.turns.stepAside(r.failedWith)
+		return
+	}
+	r.turns.giveBack()
 }
 
 // whenDrainLosesTurn returns nil unless the instance is leaving.

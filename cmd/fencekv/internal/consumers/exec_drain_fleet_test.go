@@ -42,7 +42,8 @@ type balancedFleet struct {
 	instances []*balancedInstance
 	startTime time.Duration // until a program listens
 	check     follow.Check
-	outage    atomic.Bool // of a database that --check and --health need
+	outage    atomic.Bool  // of a database that --check and --health need
+	crashes   atomic.Int64 // at a start
 
 	dropping time.Duration // for which requests went to a program that didn't listen
 	mostOut  int           // instances that got no requests at the same time
@@ -60,6 +61,7 @@ type balancedInstance struct {
 	starts  atomic.Int64
 	missing atomic.Bool
 	dislike atomic.Pointer[string] // a mode that fails --health only here
+	broken  atomic.Bool            // each mode but the first crashes here
 
 	isUsed bool      // by the load balancer
 	agreed time.Time // when the endpoint last agreed with isUsed
@@ -260,10 +262,12 @@ func (i *balancedInstance) Start(c proc.Command) (proc.Process, error) {
 			p.mode = mode
 		}
 	}
-	switch p.mode {
-	case "crash":
+	isUnlucky := i.broken.Load() && p.mode != "old"
+	switch {
+	case p.mode == "crash", isUnlucky:
+		i.fleet.crashes.Add(1)
 		time.AfterFunc(time.Second, p.exit)
-	case "late-crash":
+	case p.mode == "late-crash":
 		time.AfterFunc(i.fleet.startTime-time.Second, p.exit)
 	}
 	i.program.Store(p)

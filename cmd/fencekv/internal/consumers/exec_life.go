@@ -58,7 +58,7 @@ type execFacts struct {
 
 	settling      bool // more changes may follow
 	hasNewest     bool // the newest values make no difference to the command
-	newestRefused bool // they did not work here or at another instance
+	newestRefused bool // they did not work
 }
 
 // situation is the case that execFacts amount to.

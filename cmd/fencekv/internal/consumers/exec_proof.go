@@ -1,10 +1,10 @@
 package consumers
 
 import (
+	"cmp"
 	"context"
 	"time"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 )
 
@@ -15,20 +15,23 @@ import (
 // Only one goroutine may use it.
 type proof struct {
 	state   proofState
-	began   *client.Tree     // the newest keys at the restart
 	check   healthCheck      // runs from the end of the start until the first pass
 	timeout <-chan time.Time // fires after --healthy-within; nil unless the state is owedInTurn
 
 	// A process that needs much longer than the last one counts as failing, and no longer as starting.
+	// So do its successors, until one passes.
 	becomesLate <-chan time.Time
 	isLate      bool
 }
+
+// minLateness keeps the jitter of a quick start from counting as a failure.
+const minLateness = 10 * time.Second
 
 type proofState int
 
 const (
 	notOwed    proofState = iota
-	owedInTurn            // the instance isn't ready, and keeps its turn
+	owedInTurn            // the instance isn't ready, and the next one waits for it
 	overdue               // it isn't ready either, but others don't wait for it any more
 )
 
@@ -37,7 +40,7 @@ func (p *proof) isRunning() bool { return p.check.result != nil }
 // stop ends the check. The next process owes what this one did.
 func (p *proof) stop() {
 	p.check.stop()
-	p.timeout, p.becomesLate, p.isLate = nil, nil, false
+	p.timeout, p.becomesLate = nil, nil
 }
 
 // endStart is for a process that has passed --healthy-after and --check, or doesn't need to.
@@ -57,14 +60,33 @@ func (r *rollout) endStart() {
 		return
 	}
 	r.proof.timeout = time.After(r.reporter.HealthyWithin())
+	if r.proof.isLate {
+		r.becomeLate(time.Now())
+		return
+	}
 	began, lastTook := r.cfg.StartTimes()
-	r.proof.becomesLate = time.After(time.Until(began.Add(lastTook * 3 / 2)))
+	r.proof.becomesLate = time.After(time.Until(began.Add(lastTook + max(lastTook/2, minLateness))))
+}
+
+// becomeLate lets those instances pass that have other values. The rest keep waiting.
+func (r *rollout) becomeLate(time.Time) {
+	r.proof.isLate, r.turnIsUsed = true, false
+	r.turns.stepAside(cmp.Or(r.failedWith, r.tried))
+}
+
+// needsNoTurn reports whether a restart would cost no requests that work, so that nobody has to wait for it. Without
+// --ready-listen, a whole fleet may fail --health and still serve some, so only a canary goes ahead there.
+func (r *rollout) needsNoTurn() bool {
+	if !r.proof.isLate || r.cfg.PassesHealth() {
+		return false
+	}
+	return r.cfg.readyAddress != "" || r.seen.Canary
 }
 
 // endProof takes the first pass of --health.
 func (r *rollout) endProof(error) {
 	r.proof.stop()
-	r.proof.state = notOwed
+	r.proof.state, r.proof.isLate = notOwed, false
 	r.endStart()
 }
 
@@ -74,22 +96,10 @@ func (r *rollout) timeOutProof(time.Time) {
 	r.stopWaitingForProof()
 }
 
-// isPassedOver reports whether others need the turn of this failing instance. That is so if the store holds a newer
-// write back from it, which may be the correction, or if somebody has accepted the values that it tries as the canary.
-func (r *rollout) isPassedOver() bool {
-	if r.proof.timeout == nil || r.cfg.PassesHealth() {
-		return false
-	}
-	isCanary := r.onTrial() && r.proof.began.Canary
-	if len(r.seen.Held) > len(r.proof.began.Held) {
-		return isCanary || r.proof.isLate
-	}
-	return isCanary && !r.seen.Canary && r.newest.same(r.running)
-}
-
 // stopWaitingForProof reverts nothing. The check may fail for an outage that has begun during the restart.
 func (r *rollout) stopWaitingForProof() {
-	r.proof.state, r.proof.timeout = overdue, nil
+	r.proof.state, r.proof.isLate = overdue, true
+	r.proof.timeout, r.proof.becomesLate = nil, nil
 	r.drain.enter(notDraining)
 	r.passTrial()
 }

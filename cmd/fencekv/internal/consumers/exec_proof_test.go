@@ -61,7 +61,7 @@ func TestSlowStart(t *testing.T) {
 		},
 		"accepted values don't wait for their failing canary": func(f *balancedFleet) {
 			f.beginDrain("sick")
-			f.pass(testDrain + 10*time.Second)
+			f.pass(testDrain + time.Minute)
 			f.accept()
 			f.pass(time.Second)
 			f.expectOut("old", 1)
@@ -117,7 +117,7 @@ func TestCorrectionPassesFailingInstance(t *testing.T) {
 			}
 		}
 		failing := f.await(func(i *balancedInstance) bool { return i != canary && i.starts.Load() == 2 })
-		f.pass(3 * startTime)
+		f.pass(2*startTime + minLateness)
 		f.put("corrected")
 		f.pass(testDrain + 2*time.Second)
 		if mode := canary.program.Load().mode; mode != "corrected" {

@@ -20,8 +20,6 @@ type standing struct {
 	signaled <-chan time.Time
 }
 
-var errRefusedElsewhere = errors.New("another instance did not work with these values")
-
 // refusal returns why the command doesn't get the newest keys, or nil if it has them or will try them.
 func (r *rollout) refusal() error {
 	switch {

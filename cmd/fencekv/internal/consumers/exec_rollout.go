@@ -29,7 +29,7 @@ type rollout struct {
 	newest  *configuration // what the store has; the running one if the command can't use that
 	running *configuration // what the command has
 	worked  *configuration // the last one with which the command was healthy; nil if none is known
-	refused string         // ID of the one that did not work here or at another instance; nobody tries it again
+	refused string         // ID of the one that did not work; it is not tried again
 	problem string         // why the command can't use the newest keys; empty if it can
 
 	health  healthCheck // of the command while its values are on trial
@@ -37,16 +37,13 @@ type rollout struct {
 
 	checkFlaw error // why --check can never succeed; nil if it may
 
-	// A process that starts with the values of its cache has no trial, and may be in a crash loop.
-	hasWorked bool             // the command has been healthy in this process
-	staysUp   <-chan time.Time // fires when it has run for --healthy-after without a trial; may be nil
-
 	checked atomic.Pointer[configuration] // running, for the goroutine of --health
 
 	drain      drain
 	warmUp     healthCheck // says when a process without a trial is ready
 	proof      proof
-	turnIsUsed bool // a trial has passed in this turn, so further changes need another one
+	turnIsUsed bool         // a trial has ended in this turn, so further changes need another one
+	failedWith *client.Tree // the keys of the last trial; nil unless it has failed, and the store may still have them
 
 	life      life
 	restarted bool // the command was restarted for a change
@@ -174,9 +171,6 @@ func (r *rollout) facts() execFacts {
 }
 
 func (r *rollout) prepare(ctx context.Context) step {
-	if r.isPassedOver() {
-		r.stopWaitingForProof()
-	}
 	if r.turnIsUsed {
 		r.offerTurn()
 	}
@@ -189,13 +183,12 @@ func (r *rollout) prepare(ctx context.Context) step {
 		return step{failure: r.failure}
 	case onHold:
 	case upToDate:
-		r.refused = ""
+		r.refused, r.failedWith = "", nil
 		r.cancelDrain("the command keeps its values")
 		r.offerTurn()
 	case keepingOld:
 		r.cancelDrain("the command keeps its values")
-		r.warnOthers() // the turn may have come after the refusal
-		return step{yields: r.hasWorked && len(r.seen.Held) > 0 && !r.needsTurn()}
+		r.offerTurn()
 	case outdated:
 		return r.prepareChange(ctx)
 	}
@@ -213,6 +206,9 @@ func (r *rollout) prepareChange(ctx context.Context) step {
 		r.offerTurn()
 		r.settle.Again()
 		return step{}
+	case r.needsNoTurn():
+		r.turns.giveBack()
+		return step{change: true}
 	case r.turns.mine() && !r.advanceDrain(ctx):
 		return step{}
 	}
@@ -239,10 +235,9 @@ func (r *rollout) idle() []event {
 		on(r.life.outlived, func(time.Time) { r.life.resume() }),
 		on(r.signaled, func(time.Time) { r.signaled = nil }),
 		on(r.health.result, r.endTrial),
-		on(r.staysUp, func(time.Time) { r.hasWorked = true }),
 		on(r.warmUp.result, r.endWarmUp),
 		on(r.proof.check.result, r.endProof),
-		on(r.proof.becomesLate, func(time.Time) { r.proof.isLate = true }),
+		on(r.proof.becomesLate, r.becomeLate),
 		on(r.proof.timeout, r.timeOutProof),
 		on(r.drain.noticed, r.drain.notice),
 		on(r.drain.reportsDue, func(time.Time) { r.drain.reportsDue = nil }),
@@ -254,10 +249,6 @@ func (r *rollout) beginTurn(t *turn) {
 	r.drain.beginTurn()
 	if t.tree != nil {
 		r.learn(t.tree, false)
-	}
-	if r.newest.id == t.refused && r.refused != t.refused {
-		r.refused, r.reason = t.refused, errRefusedElsewhere
-		cli.Notef(r.app, "fencekv: the command keeps the values it has, because that of another instance did not work with those of revision %d\n", r.newest.tree.Revision)
 	}
 }
 
@@ -272,7 +263,7 @@ func (r *rollout) endTrial(failure error) {
 // passTrial notes that the values of the command work, if they were on trial.
 func (r *rollout) passTrial() {
 	if r.onTrial() && !r.Over() {
-		r.worked, r.hasWorked = r.running, true
+		r.worked = r.running
 		r.save(r.worked.tree)
 		r.turnIsUsed = true // even if there are newer values, so that everybody gets a turn
 	}
@@ -329,6 +320,7 @@ func (r *rollout) notify(c *configuration) {
 
 // try restarts the command with new values.
 func (r *rollout) try(c *configuration) error {
+	r.failedWith = nil
 	r.reportTrial()
 	return r.restart(c)
 }
@@ -344,6 +336,7 @@ func (r *rollout) revert(_ context.Context, reason error) error {
 		r.stop()
 		return fmt.Errorf("%s with the values of revision %d: %w", finding, r.running.tree.Revision, reason)
 	}
+	failed := r.tried
 	r.tried = cmp.Or(r.worked.confirmed, r.worked.tree)
 	if _, lost := errors.AsType[*client.LeaseLostError](reason); lost {
 		// The values may be good. Try them again in another turn.
@@ -355,7 +348,7 @@ func (r *rollout) revert(_ context.Context, reason error) error {
 	if r.isFaultOfCheck(reason) {
 		r.reason = fmt.Errorf("its --check can't run: %w", reason)
 	}
-	r.warnOthers()
+	r.failedWith, r.turnIsUsed = failed, true
 	cli.Notef(r.app, "fencekv: %s with the values of revision %d, and gets those of revision %d again: %v\n%s\n",
 		finding, r.running.tree.Revision, r.worked.tree.Revision, r.secrets.ForLog(reason), advice)
 	if r.newest.id == r.refused && r.empty == nil {
@@ -364,25 +357,17 @@ func (r *rollout) revert(_ context.Context, reason error) error {
 	return r.restart(r.worked)
 }
 
-// warnOthers keeps other instances from the refused values, once the command has worked with any. Otherwise one
-// broken machine could hold a good change back from all.
-func (r *rollout) warnOthers() {
-	if r.hasWorked {
-		r.turns.refuse(r.refused)
-	}
-}
-
 // restart stops the command and starts it with the values of c, unless somebody asks it to end in
 // the meantime.
 func (r *rollout) restart(c *configuration) (err error) {
 	if r.cfg.PassesHealth() {
-		r.proof.state = owedInTurn
+		r.proof.state, r.proof.isLate = owedInTurn, false
 	}
 	r.stop()
 	if r.life.state == ending {
 		return nil
 	}
-	r.running, r.proof.began = c, r.seen
+	r.running = c
 	r.checked.Store(c)
 	r.cfg.ForgetHealthResults()
 	r.life.resume()
@@ -401,8 +386,6 @@ func (r *rollout) restart(c *configuration) (err error) {
 		}
 		r.secrets.Add(c.tree)
 		r.health = r.checkHealth(trial, c.env)
-	} else if err == nil && !r.hasWorked {
-		r.staysUp = time.After(r.cfg.healthyAfter)
 	}
 	awaitsStart := r.cfg.readyAddress != "" || r.proof.state != notOwed
 	if err == nil && !r.onTrial() && awaitsStart {
@@ -419,7 +402,7 @@ func (r *rollout) stop() {
 	r.warmUp.stop()
 	r.proof.stop()
 	r.health.stop()
-	r.failure, r.staysUp = nil, nil
+	r.failure = nil
 	if r.Process == nil {
 		return
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"slices"
 
@@ -14,7 +13,7 @@ import (
 )
 
 // watchedFiles is the target of `fencekv render --watch`. With --exec, it takes a turn before it replaces
-// files, and keeps the turn until --exec has succeeded. So values with which the program does not
+// files, and stays at the head of its queue until --exec has succeeded. So values with which the program does not
 // work reach only one replica.
 type watchedFiles struct {
 	*renderer
@@ -24,7 +23,6 @@ type watchedFiles struct {
 	newest   *client.Tree
 	changes  []fileChange // for newest
 	refused  error        // why newest makes no files
-	failed   string       // valuesID of the last keys with which --exec has failed, here or at another instance
 	compared bool         // changes and refused are from after the latest wait
 	applied  bool         // they are done with, whether that worked or not
 	updated  bool         // it has had a first try at the files, with a turn if that needed one
@@ -71,32 +69,20 @@ func (w *watchedFiles) beginTurn(t *turn) {
 	if t.tree != nil {
 		w.newest = t.tree
 	}
-	w.failed = t.refused
 }
-
-func (w *watchedFiles) newestID() string {
-	return valuesID(w.newest, slices.Sorted(maps.Keys(w.newest.Keys)))
-}
-
-// yields reports whether the newest values are known to fail, and stages hold a change back. At other times an
-// instance tries such values if it gets the turn, because --exec can fail for reasons that pass.
-func (w *watchedFiles) yields() bool { return len(w.newest.Held) > 0 && w.failed == w.newestID() }
 
 func (w *watchedFiles) prepare(ctx context.Context) step {
 	if w.empty != nil {
 		w.reporter.Refused(w.empty.Tree, w.empty.Err)
 	}
 	if w.applied || w.settle.Pending() {
-		return step{yields: w.yields()}
+		return step{}
 	}
 	if !w.compared {
 		w.changes, w.refused = w.compare(ctx, w.newest)
 	}
 	if w.needsTurn() && !w.turns.mine() && !w.updated {
 		w.reportHealthy(&client.Tree{}) // it runs with files of an unknown revision, and must be waited for
-	}
-	if w.needsTurn() && w.yields() {
-		return step{yields: true}
 	}
 	return step{change: true, inTurn: w.needsTurn()}
 }
@@ -116,12 +102,11 @@ func (w *watchedFiles) apply(ctx context.Context) error {
 		w.turn = w.turns.lease
 	}
 	if err := w.install(ctx, w.changes); err != nil {
-		if ctx.Err() == nil && !w.turnLost {
-			w.failed = w.newestID()
-			w.turns.refuse(w.failed)
+		if !w.turnLost {
+			w.turns.stepAside(w.newest)
 		}
-		if !w.yields() {
-			w.turns.request() // it may have none yet, or have lost it
+		if w.turnLost || !w.turns.isAtHead() { // a new file has needed no turn, and must stop the others too
+			w.turns.request(w.newest)
 		}
 		return errors.Join(w.refused, err)
 	}

@@ -1,12 +1,15 @@
 package consumers
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,16 +22,16 @@ import (
 // instance has its turn while it holds a lock in the store. The next one follows when it gives the
 // lock back, or when its lease ends because it died.
 //
-// An instance that refuses values keeps its turn. So it is the one that tries the next values, which may
-// still have the same mistake. But it yields while stages hold a change back from it, because that may be the
-// correction, and the canary needs the turn. A note in the store then keeps the others from the refused values.
+// Before it asks for that lock, an instance waits for the head of a queue, which is a second lock. Canaries have other
+// queues than the rest, so they wait for one turn and not for the whole fleet. An instance that fails gives its turn
+// back, and stays at the head of its queue. So it stops those that would get the same values, and nobody else.
 //
 // Wait for a turn in a select statement:
 //
-//	t.request()
+//	t.request(newest)
 //	select {
 //	case turn := <-t.granted:
-//		t.lease = turn.lease // now t.mine() is true
+//		t.begin(turn) // now t.mine() is true
 //	…
 //
 // Only one goroutine may use turns. Call close at the end.
@@ -38,30 +41,32 @@ type turns struct {
 	flags  *follow.ConsumerFlags
 	lock   string // the name of the lock; empty if nobody has to wait for a turn
 
-	granted chan *turn         // receives a turn that was requested
-	lease   *client.Lease      // of the latest turn; nil if there is none
-	cancel  context.CancelFunc // ends the latest request; nil if there is none
+	granted chan *turn    // receives a turn that was requested; nil unless the process waits for one, or has it
+	lease   *client.Lease // of the latest turn; nil if there is none
+	failed  *client.Tree  // the values of stepAside; nil if a turn has begun since
 
-	note       string             // the refused values that the lock's key names in this turn, or is about to
-	noted      chan struct{}      // receives once the store has the note; nil if none is on its way
-	stopNoting context.CancelFunc // may be nil
+	queue  string          // the name of the lock for the queue; empty if the process is in none
+	head   *client.Lease   // of that lock, from the beginning of a turn; may be nil
+	stay   context.Context // lasts until the process leaves the queue, and so do the leases
+	cancel context.CancelFunc
 
 	background sync.WaitGroup // goroutines that wait for a lock or release it
 }
 
 // turn is what an instance gets when its turn begins.
 type turn struct {
-	lease *client.Lease
+	lease, head *client.Lease
 	// tree has the keys at that moment. What the instance has heard from Follow may be older, and may
 	// have a mistake that another instance has found and somebody has corrected.
 	tree *client.Tree
-	// refused says which values did not work in the last turn that found such values, see
-	// turns.refuse.
-	refused string
 }
 
 // turnRelease limits how long giving a turn back may take. After that, the lease has to end.
 const turnRelease = 5 * time.Second
+
+// othersFirst is how long an instance that has failed waits before it queues for other values. The rest hear of those
+// at the same moment, and must get ahead of it. Otherwise one broken machine could stop each change.
+const othersFirst = 2 * time.Second
 
 // newTurns returns the turns of the instances of a service that follow the prefixes of f. As many as parallel have
 // their turn at the same time, each with another lock. This process always uses the same one, chosen
@@ -80,114 +85,119 @@ func newTurns(a *cli.App, c *cli.Caller, f *follow.ConsumerFlags, service string
 }
 
 // mine reports whether this process has its turn.
-func (t *turns) mine() bool {
-	return t.lock == "" || t.lease != nil && t.lease.Context().Err() == nil
+func (t *turns) mine() bool { return t.lock == "" || isHeld(t.lease) }
+
+// isAtHead reports whether the next instance of the queue waits for this one.
+func (t *turns) isAtHead() bool { return isHeld(t.head) }
+
+func isHeld(lease *client.Lease) bool { return lease != nil && lease.Context().Err() == nil }
+
+// queueFor returns the queue of the instances that are about to get some values. All that aren't canaries share one,
+// so that frequent changes don't change their order. Canaries share one if they have the same values, as in a stage.
+func (t *turns) queueFor(values *client.Tree) string {
+	if values.Canary {
+		return t.lock + "-queue-" + lastingID(values)[:8]
+	}
+	return t.lock + "-queue"
 }
 
-// request starts to wait for a turn, unless this process is waiting already or has it.
-func (t *turns) request() {
-	lost := t.lease != nil && !t.mine()
-	if t.cancel != nil && !lost || t.lock == "" {
+// request starts to wait for a turn with the newest values, unless this process is waiting already or has it.
+func (t *turns) request(newest *client.Tree) {
+	if t.mine() {
 		return
 	}
-	t.giveBack()
-	var ctx context.Context
-	ctx, t.cancel = context.WithCancel(context.Background())
-	granted := make(chan *turn) // a new one, so that nothing arrives from an earlier request
+	var delay time.Duration
+	queue := t.queueFor(newest)
+	switch {
+	case t.failed != nil && lastingID(t.failed) != lastingID(newest): // this may be a correction or a kill switch
+		t.giveBack()
+		delay = othersFirst
+	case t.lease != nil, queue != t.queue: // the turn was lost, or the instance waits in the wrong queue
+		t.giveBack()
+	case t.granted != nil:
+		return
+	}
+	if t.queue == "" {
+		t.queue = queue
+		t.stay, t.cancel = context.WithCancel(context.Background())
+	}
+	ctx, granted := t.stay, make(chan *turn) // a new one, so that nothing arrives from an earlier request
 	t.granted = granted
+	if t.isAtHead() {
+		queue = ""
+	}
 	t.background.Go(func() {
-		next := t.wait(ctx)
-		if next == nil {
-			return
+		next := &turn{}
+		if pause(ctx, delay) && t.wait(ctx, queue, next) {
+			select {
+			case granted <- next:
+				return
+			case <-ctx.Done():
+			}
 		}
-		select {
-		case granted <- next:
-		case <-ctx.Done():
-			t.release(next.lease)
-		}
+		t.release(next.lease, next.head)
 	})
 }
 
-// wait returns the turn when the lock is free. If the store can't be asked or refuses, it tries
-// again. It returns nil if ctx ends.
-func (t *turns) wait(ctx context.Context) *turn {
+// wait fills in next. It begins with the head of a queue, unless that is empty. If the store can't be asked or refuses,
+// it tries again. It returns false if ctx ends.
+func (t *turns) wait(ctx context.Context, queue string, next *turn) bool {
 	options := client.LockOptions{Holder: cli.DefaultHolder(t.app)}
-	for pause := 5 * time.Second; ; pause = min(2*pause, time.Minute) {
-		lease, err := t.client.Lock(ctx, t.lock, options)
-		if err == nil {
-			var next *turn
-			if next, err = t.begin(lease); err == nil {
-				return next
-			}
-			t.release(lease)
-		}
+	for retry := 5 * time.Second; ; retry = min(2*retry, time.Minute) {
+		lock, err := t.advance(ctx, queue, options, next)
 		held, others := errors.AsType[*client.LockHeldError](err)
 		switch {
+		case err == nil:
+			return true
 		case ctx.Err() != nil:
-			return nil
+			return false
 		case others && options.Wait == 0:
-			cli.Notef(t.app, "fencekv: new values wait for their turn, which %s has (lock %s)\n", held.Holder, t.lock)
+			cli.Notef(t.app, "fencekv: new values wait for their turn, which %s has (lock %s)\n", held.Holder, lock)
 			options.Wait = client.MaxWait
 			continue
 		case !others:
-			cli.Notef(t.app, "fencekv: new values wait, because the lock %s can't be taken: %v\n", t.lock, err)
+			cli.Notef(t.app, "fencekv: new values wait, because the lock %s can't be taken: %v\n", lock, err)
+			t.release(next.head) // others may not have this problem
+			next.head = nil
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return nil
-		}
-	}
-}
-
-// begin reads what an instance must know when its turn begins.
-func (t *turns) begin(lease *client.Lease) (*turn, error) {
-	next := &turn{lease: lease}
-	record, err := t.client.Get(lease.Context(), t.lock)
-	if err == nil {
-		next.refused = string(record.Value)
-	} else if _, none := errors.AsType[*client.NotFoundError](err); !none {
-		return nil, err
-	}
-	next.tree, err = t.flags.Read(lease.Context(), t.client)
-	return next, err
-}
-
-// refuse notes in the store that values did not work, if this process has a turn. So no other instance tries
-// them after that turn. The note is the value of the lock's own key, and the token makes sure that it is not
-// written later.
-func (t *turns) refuse(values string) {
-	if t.lease == nil || t.note == values {
-		return
-	}
-	if t.stopNoting != nil {
-		t.stopNoting()
-	}
-	ctx, cancel := context.WithCancel(t.lease.Context())
-	fence, noted := t.lease.Fence(), make(chan struct{}, 1)
-	t.note, t.noted, t.stopNoting = values, noted, cancel
-	t.background.Go(func() {
-		defer cancel()
-		if t.writeNote(ctx, values, fence) {
-			noted <- struct{}{}
-		}
-	})
-}
-
-// writeNote tries until the note is stored. It returns false if ctx ends first.
-func (t *turns) writeNote(ctx context.Context, values string, fence client.WriteOption) bool {
-	for pause := 5 * time.Second; ; pause = min(2*pause, time.Minute) {
-		_, err := t.client.Put(ctx, t.lock, []byte(values), fence)
-		if err == nil || ctx.Err() != nil {
-			return err == nil
-		}
-		cli.Notef(t.app, "fencekv: other instances may try the same values, because the key %s can't be written: %v\n", t.lock, err)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !pause(ctx, retry) {
 			return false
 		}
 	}
+}
+
+// advance gets what next still lacks. With an error, it returns the lock at which it has stopped.
+func (t *turns) advance(ctx context.Context, queue string, options client.LockOptions, next *turn) (lock string, err error) {
+	if queue != "" && !isHeld(next.head) {
+		if next.head, err = t.client.Lock(ctx, queue, options); err != nil {
+			return queue, err
+		}
+	}
+	lease, err := t.client.Lock(ctx, t.lock, options)
+	if err != nil {
+		return t.lock, err
+	}
+	if next.tree, err = t.flags.Read(lease.Context(), t.client); err != nil {
+		t.release(lease)
+		return t.lock, err
+	}
+	next.lease = lease
+	return "", nil
+}
+
+// pause returns false if ctx ends first.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// begin takes a turn from granted.
+func (t *turns) begin(next *turn) {
+	t.lease, t.head, t.failed = next.lease, cmp.Or(next.head, t.head), nil
 }
 
 // valuesID names the writes that have made some keys of a tree, so it says nothing about their values.
@@ -199,23 +209,34 @@ func valuesID(t *client.Tree, keys []string) string {
 	return hex.EncodeToString(hash.Sum(nil))
 }
 
-// yield gives the turn back, unless its note is not stored yet.
-func (t *turns) yield() {
-	if t.noted == nil {
-		t.giveBack()
-	}
+// lastingID is valuesID for the configuration in a tree. The other keys come and go without correcting anything.
+func lastingID(t *client.Tree) string {
+	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(t.Keys)), func(key string) bool {
+		return t.Keys[key].Leased || follow.IsJobRecord(t.Keys[key])
+	})
+	return valuesID(t, keys)
 }
 
-// giveBack ends the turn, or the wait for it. It does not wait for the store.
+// stepAside ends the turn of an instance that fails with some values. It stays at the head of their queue until it
+// requests a turn for other values, or calls giveBack.
+func (t *turns) stepAside(failed *client.Tree) {
+	switch {
+	case t.queueFor(failed) != t.queue: // those that wait there get other values
+		t.giveBack()
+	case t.lease != nil:
+		t.release(t.lease)
+		t.granted, t.lease = nil, nil
+	}
+	t.failed = failed
+}
+
+// giveBack ends the turn, or the wait for it, and leaves the queue. It does not wait for the store.
 func (t *turns) giveBack() {
-	if t.cancel == nil {
-		return
+	t.release(t.lease, t.head)
+	if t.queue != "" {
+		t.cancel()
 	}
-	if lease := t.lease; lease != nil {
-		t.background.Go(func() { t.release(lease) })
-	}
-	t.cancel()
-	t.granted, t.lease, t.cancel, t.noted = nil, nil, nil, nil
+	t.granted, t.lease, t.failed, t.queue, t.head = nil, nil, nil, "", nil
 }
 
 // close gives the turn back and returns when the lock is free for others.
@@ -224,9 +245,17 @@ func (t *turns) close() {
 	t.background.Wait()
 }
 
-// release gives the lock back. It tries again after a refusal, because the credential may be renewed
-// soon.
-func (t *turns) release(lease *client.Lease) {
+// release gives locks back in the background. Leases may be nil.
+func (t *turns) release(leases ...*client.Lease) {
+	for _, lease := range leases {
+		if lease != nil {
+			t.background.Go(func() { t.awaitRelease(lease) })
+		}
+	}
+}
+
+// awaitRelease tries again after a refusal, because the credential may be renewed soon.
+func (t *turns) awaitRelease(lease *client.Lease) {
 	ctx, cancel := context.WithTimeout(context.Background(), turnRelease)
 	defer cancel()
 	for {
@@ -237,7 +266,7 @@ func (t *turns) release(lease *client.Lease) {
 		select {
 		case <-time.After(500 * time.Millisecond):
 		case <-ctx.Done():
-			cli.Notef(t.app, "fencekv: the lock %s was not released, and expires with its lease: %v\n", t.lock, err)
+			cli.Notef(t.app, "fencekv: the lock %s was not released, and expires with its lease: %v\n", lease.Resource(), err)
 			return
 		}
 	}

@@ -31,7 +31,7 @@ func TestTurns(t *testing.T) {
 			t.Helper()
 			select {
 			case turn := <-r.granted:
-				r.lease = turn.lease
+				r.begin(turn)
 			case <-time.After(patience):
 				t.Fatal("the turn never came")
 			}
@@ -39,26 +39,26 @@ func TestTurns(t *testing.T) {
 				t.Fatal("the turn came, but it is not mine")
 			}
 		}
-		lock := func() wire.LockDetail {
+		lock := func(name string) wire.LockDetail {
 			var d wire.LockDetail
-			readJSON(t, server.Client(), wire.RouteLocks+"/rollouts/app/web/1", &d)
+			readJSON(t, server.Client(), wire.RouteLocks+"/rollouts/app/web/"+name, &d)
 			return d
 		}
 		awaitWaiters := func(count int) {
 			t.Helper()
-			for begun := time.Now(); len(lock().Waiters) != count; time.Sleep(5 * time.Millisecond) {
+			for begun := time.Now(); len(lock("1-queue").Waiters) != count; time.Sleep(5 * time.Millisecond) {
 				if time.Since(begun) > patience {
-					t.Fatalf("waiters: %+v, want %d", lock().Waiters, count)
+					t.Fatalf("waiters: %+v, want %d", lock("1-queue").Waiters, count)
 				}
 			}
 		}
 
 		first, second, third := replica(), replica(), replica()
-		first.request()
+		first.request(&client.Tree{})
 		await(first)
-		second.request()
+		second.request(&client.Tree{})
 		awaitWaiters(1)
-		third.request()
+		third.request(&client.Tree{})
 		awaitWaiters(2)
 		if second.mine() || third.mine() {
 			t.Error("two replicas have their turn")
@@ -81,13 +81,55 @@ func TestTurns(t *testing.T) {
 		if third.mine() {
 			t.Error("a turn that was taken away is still mine")
 		}
-		third.request()
+		third.request(&client.Tree{})
 		await(third)
 		third.close()
-		if d := lock(); d.Held {
-			t.Errorf("%s holds the lock after close", d.Holder)
+		for _, name := range []string{"1", "1-queue"} {
+			if d := lock(name); d.Held {
+				t.Errorf("%s holds the lock %s after close", d.Holder, name)
+			}
 		}
 	})
+}
+
+// If this fails, a bad change goes through a whole stage, or others wait for a canary that fails with other values.
+func TestQueues(t *testing.T) {
+	values := func(revision uint64, isCanary bool) *client.Tree {
+		return &client.Tree{Keys: map[string]client.TreeKey{"app/mode": {Revision: revision}}, Canary: isCanary}
+	}
+	for name, c := range map[string]struct {
+		failed, wanted *client.Tree
+		passes         bool
+	}{
+		"the same stage":               {values(1, true), values(1, true), false},
+		"a second canary":              {values(1, true), values(2, true), true},
+		"accepted values":              {values(1, true), values(1, false), true},
+		"the same released values":     {values(1, false), values(1, false), false},
+		"the canary of the next write": {values(1, false), values(2, true), true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				caller, flags := &cli.Caller{Client: bubble.Start(t, 1).Client()}, &follow.ConsumerFlags{Prefix: follow.Layers{"app/"}}
+				failing := newTurns(&cli.App{Stderr: t.Output()}, caller, flags, "web", 1)
+				defer failing.close()
+				other := newTurns(&cli.App{Stderr: t.Output()}, caller, flags, "web", 1)
+				defer other.close()
+
+				failing.request(c.failed)
+				failing.begin(<-failing.granted)
+				failing.stepAside(c.failed)
+				other.request(c.wanted)
+				select {
+				case next := <-other.granted:
+					other.begin(next)
+				case <-time.After(patience):
+				}
+				if other.mine() != c.passes {
+					t.Errorf("the other instance has its turn: %t, want %t", other.mine(), c.passes)
+				}
+			})
+		})
+	}
 }
 
 // If this fails, a credential that expires during a turn and is then renewed keeps the next replica
@@ -98,8 +140,8 @@ func TestTurnEndsAfterRefusal(t *testing.T) {
 		refusing := &refuseRelease{RoundTripper: server.Transport()}
 		c := server.Connect(client.Config{Transport: refusing})
 		r := newTurns(&cli.App{Stderr: t.Output()}, &cli.Caller{Client: c}, &follow.ConsumerFlags{Prefix: follow.Layers{"app/"}}, "web", 1)
-		r.request()
-		r.lease = (<-r.granted).lease
+		r.request(&client.Tree{})
+		r.begin(<-r.granted)
 		r.close()
 		var lock wire.LockDetail
 		readJSON(t, server.Client(), wire.RouteLocks+"/rollouts/app/web/1", &lock)
@@ -125,7 +167,7 @@ func (t *refuseRelease) RoundTrip(r *http.Request) (*http.Response, error) {
 // If this fails, --max-parallel 0 needs a store that can grant locks.
 func TestNoTurns(t *testing.T) {
 	r := newTurns(&cli.App{}, nil, &follow.ConsumerFlags{Prefix: follow.Layers{"app/"}}, "web", 0)
-	r.request()
+	r.request(&client.Tree{})
 	defer r.close()
 	if !r.mine() {
 		t.Error("without turns, a replica has to wait")
@@ -138,7 +180,7 @@ func TestTurnRefused(t *testing.T) {
 		log := make(logLines, 10)
 		tooLong := strings.Repeat("x", 600) + "/"
 		r := newTurns(&cli.App{Stderr: log}, &cli.Caller{Client: bubble.Start(t, 1).Client()}, &follow.ConsumerFlags{Prefix: follow.Layers{tooLong}}, "web", 1)
-		r.request()
+		r.request(&client.Tree{})
 		select {
 		case line := <-log:
 			if !strings.Contains(line, "can't be taken") {

@@ -1,0 +1,110 @@
+package consumers
+
+import (
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+)
+
+// oneTurn is more than an instance of withFleet needs to leave, crash, restart and return.
+const oneTurn = 2*testDrain + 4*startTime
+
+func (f *balancedFleet) expectCrashes(want int64) {
+	f.Helper()
+	if got := f.crashes.Load(); got != want {
+		f.Errorf("%d crashes, want %d", got, want)
+	}
+}
+
+func (f *balancedFleet) countWith(mode string) (count int) {
+	for _, i := range f.instances {
+		if i.program.Load().mode == mode {
+			count++
+		}
+	}
+	return count
+}
+
+// release gives a mode to all instances, without a canary.
+func (f *balancedFleet) release(mode string) {
+	f.put(mode)
+	f.accept()
+}
+
+// If this fails, a bad value goes from one instance to the next, or a failing instance keeps good values from the rest.
+func TestFailingInstance(t *testing.T) {
+	for name, story := range map[string]func(*balancedFleet){
+		"released values stop at one instance, and their correction passes it": func(f *balancedFleet) {
+			f.release("crash")
+			f.pass(4 * oneTurn)
+			f.expectCrashes(1)
+			f.put("new")
+			f.pass(testDrain + 2*othersFirst)
+			if f.countWith("new") != 1 {
+				f.Error("one drain after the correction, no canary has it")
+			}
+			f.expectSmooth("new", 6)
+			f.expectCrashes(1)
+		},
+		"keys that expire let no further instance try": func(f *balancedFleet) {
+			f.release("crash")
+			f.pass(oneTurn)
+			for _, server := range []string{"a", "b", "c"} {
+				listed, err := f.store.Client().Register("app/server-"+server, []byte(server), client.RegisterOptions{})
+				if err != nil {
+					f.Fatal(err)
+				}
+				defer listed.Close()
+				f.pass(oneTurn)
+			}
+			restarted := 0
+			for _, i := range f.instances {
+				if i.starts.Load() > 1 {
+					restarted++
+				}
+			}
+			if restarted != 1 {
+				f.Errorf("%d instances have tried the bad value, want 1", restarted)
+			}
+		},
+		"each further write passes a broken machine": func(f *balancedFleet) {
+			f.release("new")
+			f.await(func(i *balancedInstance) bool { return !i.isReady() }).broken.Store(true)
+			f.pass(2 * oneTurn)
+			for _, mode := range []string{"newer", "newest"} {
+				f.release(mode)
+				f.pass(4 * oneTurn)
+				if got := f.countWith(mode); got != 3 {
+					f.Errorf("%d instances have %q, want all but the broken one", got, mode)
+				}
+			}
+		},
+		"released values pass a failing canary": func(f *balancedFleet) {
+			f.put("sick")
+			f.pass(testDrain + 2*startTime + minLateness)
+			f.release("new")
+			f.pass(time.Second)
+			f.expectOut("new", 1) // the canary, which needs no turn
+			f.expectOut("old", 1)
+		},
+	} {
+		t.Run(name, func(t *testing.T) { withFleet(t, 4, 1, story) })
+	}
+}
+
+// If this fails, a write waits for its canary until a large fleet has taken the write before it.
+func TestCanarySkipsQueue(t *testing.T) {
+	withFleet(t, 8, 1, func(f *balancedFleet) {
+		f.release("new")
+		f.pass(testDrain)
+		f.put("newer")
+		f.pass(2 * oneTurn)
+		if f.countWith("newer") == 0 {
+			f.Error("after two turns, no canary has the write")
+		}
+		if f.dropping > 0 || f.mostOut > 1 {
+			f.Errorf("requests were dropped for %s, and %d instances were out at once", f.dropping, f.mostOut)
+		}
+	})
+}
