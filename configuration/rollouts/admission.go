@@ -128,21 +128,59 @@ func recordedAround(s *fsm.State, prefix string) iter.Seq[string] {
 	}
 }
 
-// besideReports yields the keys that begin with prefix, and skips each folder of reports in one step. Every
-// consumer looks for records, so a walk over all reports would take the square of their number.
+// besideReports yields the keys that begin with prefix, and skips each folder of reports or canary records in one
+// step. Every consumer looks for the records of rollouts, so a walk over all reports would take the square of their
+// number.
 func besideReports(s *fsm.State, prefix string) iter.Seq[string] {
 	return func(yield func(string) bool) {
+		for e := range skipping(s.Entries, prefix, endOfReportsOrCanaryRecords) {
+			if !yield(e.Key) {
+				return
+			}
+		}
+	}
+}
+
+// besideCanaryRecords yields the entries under wire.RolloutPrefix, and skips each folder of canary records in one step.
+func besideCanaryRecords(entries entriesAfter) iter.Seq[*fsm.Entry] {
+	return skipping(entries, wire.RolloutPrefix, endOfCanaryRecords)
+}
+
+// entriesAfter is State.Entries or State.ScanEntries.
+type entriesAfter func(prefix, after string) iter.Seq[*fsm.Entry]
+
+// skipping yields the entries whose keys begin with prefix. If endOf returns a text for a key, it continues after that
+// text instead.
+func skipping(entries entriesAfter, prefix string, endOf func(key string) string) iter.Seq[*fsm.Entry] {
+	return func(yield func(*fsm.Entry) bool) {
 		for after, more := "", true; more; {
 			more = false
-			for e := range s.Entries(prefix, after) {
-				if folder, _, isReport := strings.Cut(e.Key, wire.ConsumerInfix); isReport {
-					after, more = folder+wire.ConsumerInfix+"\xff", true // no key has that byte
+			for e := range entries(prefix, after) {
+				if end := endOf(e.Key); end != "" {
+					after, more = end, true
 					break
 				}
-				if !yield(e.Key) {
+				if !yield(e) {
 					return
 				}
 			}
 		}
 	}
+}
+
+// afterAllKeys is a byte that no key has, and that sorts last.
+const afterAllKeys = "\xff"
+
+func endOfReportsOrCanaryRecords(key string) string {
+	if folder, _, isReport := strings.Cut(key, wire.ConsumerInfix); isReport {
+		return folder + wire.ConsumerInfix + afterAllKeys
+	}
+	return endOfCanaryRecords(key)
+}
+
+func endOfCanaryRecords(key string) string {
+	if !fsm.IsCanaryRecord(key) {
+		return ""
+	}
+	return key[:strings.LastIndexByte(key, '/')+1] + "9" + afterAllKeys // their names are numbers
 }

@@ -78,7 +78,7 @@ type serviceName struct{ author, layers string }
 
 func findHomes(s *fsm.State) *homes {
 	all := &homes{byName: map[string]*home{}, byService: map[serviceName][]*home{}}
-	for e := range s.ScanEntries(wire.RolloutPrefix, "") {
+	for e := range besideCanaryRecords(s.ScanEntries) {
 		all.add(s, e)
 	}
 	return all
