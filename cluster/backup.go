@@ -227,13 +227,13 @@ func (b *backups) checkWorthSaving(state *fsm.State, now time.Time, age time.Dur
 }
 
 // isUnused reports whether a backup would hold no more than a bootstrap creates. Keys that expire don't
-// count, because running programs put them into a new cluster by themselves.
+// count, because running programs put them into a new cluster by themselves. Nor do the records of their canaries.
 func isUnused(state *fsm.State) bool {
 	if counts := state.Counts(); wasRestored(state) || counts.Fences > 0 || counts.Principals > 1 {
 		return false
 	}
 	for e := range state.Entries("", "") {
-		if !state.LeavesOut(e, state.Level()) {
+		if !state.LeavesOut(e, state.Level()) && !fsm.IsCanaryRecord(e.Key) {
 			return false
 		}
 	}

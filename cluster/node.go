@@ -265,6 +265,11 @@ func (n *Node) Watch(ctx context.Context, prefix string, after uint64) (*watch.W
 	return n.store.Changes.Watch(ctx, prefix, after)
 }
 
+// WatchListed is Watch without the keys that clients are not shown, see fsm.IsUnlisted.
+func (n *Node) WatchListed(ctx context.Context, prefix string, after uint64) (*watch.Watcher, error) {
+	return n.store.Changes.WatchListed(ctx, prefix, after)
+}
+
 // Restore replaces the contents of the store with the image in r, on all nodes at once. It changes
 // nothing before it has read and verified the whole image. It continues when the leader changes, as
 // long as ctx allows. The error is an *fsm.InvalidError, an *Error, or one that r returned.

@@ -99,7 +99,9 @@ func (d *draft) setEntry(e *Entry) {
 		d.removeLifetime(l)
 	}
 	if e.Now.NoPast {
-		d.s.noteLostPast(e.Key)
+		if !d.s.belongsToCluster(e.Key) {
+			d.s.noteLostPast(e.Key)
+		}
 		d.s.dropRetained(e.Key) // see wasOnlyLeasedAtLevel2
 	}
 	if d.s.retains(e) {

@@ -11,7 +11,8 @@ import (
 // that record, so from Level8 on it belongs to the cluster:
 //
 //  1. Only KeepRecords writes it. An administrator of its tree may delete it.
-//  2. It has no past, even under a retention.
+//  2. It has no past, even under a retention, and is no part of a tree.
+//  3. A backup leaves it out, because its revisions would describe the past after a restore.
 //
 // Below Level8, its name is that of a turn.
 
@@ -32,8 +33,20 @@ func IsCanaryRecord(key string) bool {
 	return folder != key && strings.HasSuffix(folder, canaryRecordsFolder)
 }
 
+// IsUnlisted reports whether clients that list, watch or roll back prefix are not shown key. They see a canary record
+// only if they name its folder, at any level. Otherwise they would copy or delete what they may not write, and
+// would miss its past.
+func IsUnlisted(prefix, key string) bool {
+	return IsCanaryRecord(key) && !strings.Contains(prefix, canaryRecordsFolder)
+}
+
 // belongsToCluster reports whether the rules of a canary record apply to key.
 func (s *State) belongsToCluster(key string) bool { return s.level >= Level8 && IsCanaryRecord(key) }
+
+// isKeptRecord reports whether e is a canary record that has lost its past, by the rules of a level.
+func isKeptRecord(e *Entry, level uint64) bool {
+	return level >= Level8 && e.Now.NoPast && IsCanaryRecord(e.Key)
+}
 
 // KeepRecords writes and deletes canary records at one revision, all or none. It ignores locks, schemas and
 // Settings.MaxValue. A refusal leaves no event, because the leader tries again by itself.

@@ -231,3 +231,26 @@ func BenchmarkKeepRecords(b *testing.B) {
 		}
 	}
 }
+
+// If this fails, a plan or a rollback of the keys beside the records fails because a canary has passed, or a
+// service has gone.
+func TestCanaryRecordIsNoPartOfTree(t *testing.T) {
+	w := worldAt(t, fsm.Level7)
+	since := w.put("note", "rollouts/app/note", "1", 0).Revision
+	for i := range 12 {
+		w.put(fmt.Sprint(i), canaryRecord, "old", 0)
+	}
+	w.do("", &fsm.Raise{Level: fsm.Level8})
+	unchanged := &fsm.Txn{Resource: "rollouts/", Unchanged: []fsm.Unchanged{{Prefix: "rollouts/", Since: since, IgnoreLeased: true}}}
+	w.keepRecord(canaryRecord, "1")
+	w.is(w.do("written", unchanged), fsm.OutcomeApplied, fsm.Committed)
+	if keys := backupOf(t, w.s).Counts().Keys; keys != 1 {
+		t.Errorf("a backup has %d keys, want only the note", keys)
+	}
+	w.keepRecord(canaryRecord, "")
+	w.sleep(dayMs)
+	if w.do("", &fsm.Tick{}); w.s.Entry(canaryRecord) != nil {
+		t.Fatal("the record is not forgotten")
+	}
+	w.is(w.do("forgotten", unchanged), fsm.OutcomeApplied, fsm.Committed)
+}

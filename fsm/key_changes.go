@@ -29,11 +29,20 @@ func (s *State) knowsChangesUnder(prefix string, revision uint64) bool {
 // revision and key. If some of them are not known any more, it returns none, and complete is
 // false.
 func (s *State) Changes(prefix string, after uint64) (changes []Change, complete bool) {
+	return s.changes(prefix, after, func(string, string) bool { return false })
+}
+
+// ListedChanges is Changes without the keys that clients are not shown, see IsUnlisted.
+func (s *State) ListedChanges(prefix string, after uint64) (changes []Change, complete bool) {
+	return s.changes(prefix, after, IsUnlisted)
+}
+
+func (s *State) changes(prefix string, after uint64, skips func(prefix, key string) bool) (changes []Change, complete bool) {
 	if !s.knowsChangesUnder(prefix, after) {
 		return nil, false
 	}
 	for e := range s.ScanEntries(prefix, "") {
-		if e.Now.Revision <= after {
+		if e.Now.Revision <= after || skips(prefix, e.Key) {
 			continue
 		}
 		if changes, complete = s.appendChanges(changes, s.Entry(e.Key), after); !complete {

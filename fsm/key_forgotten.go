@@ -85,7 +85,10 @@ func folderOf(key string) string { return key[:strings.LastIndexByte(key, '/')+1
 // noteForgotten notes that the deleted key of e is about to be forgotten.
 func (t *keyTable) noteForgotten(e *Entry, level uint64) {
 	deletion := Moment{e.Now.Revision, e.Now.WallMs}
-	if level >= Level3 && e.Now.Leased {
+	if isKeptRecord(e, level) {
+		t.leasedForgettings.note(e.Key, deletion)
+		deletion = Moment{}
+	} else if level >= Level3 && e.Now.Leased {
 		t.leasedForgettings.note(e.Key, deletion)
 		deletion = t.TreeChanged(e)
 	}

@@ -116,6 +116,9 @@ func (s *State) LeavesOut(e *Entry, level uint64) bool {
 	if level < Level3 {
 		return s.LeaseOfKey(e.Key) != nil
 	}
+	if isKeptRecord(e, level) {
+		return true
+	}
 	return !s.keepsTreePast(e) && s.TreeKnownFrom(e).Revision == 0
 }
 

@@ -7,6 +7,7 @@ import (
 
 // Unchanged is a condition of a transaction, from Level2 on: no key under Prefix was written or
 // deleted after the revision Since. Unlike a Check, it also covers keys that the caller doesn't know.
+// From Level8 on, it ignores the canary records that a list leaves out.
 type Unchanged struct {
 	Prefix string
 	Since  uint64
@@ -75,6 +76,9 @@ func (d *draft) checkUnchanged(trees []Unchanged) *Decision {
 				return d.refuseLimit(LimitUnchangedKeys, MaxTxnTreeKeys)
 			}
 			if u.IgnoreLeased && d.s.level >= Level5 && hasOnlyJobRecords(e) {
+				continue
+			}
+			if d.s.level >= Level8 && IsUnlisted(u.Prefix, e.Key) {
 				continue
 			}
 			newest = max(newest, changed(e).Revision)

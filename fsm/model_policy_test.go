@@ -287,6 +287,11 @@ func folderOf(key string) string { return key[:strings.LastIndex(key, "/")+1] }
 
 // noteForgotten notes that the deleted key of e is forgotten. A tree only misses what was part of it.
 func (m *model) noteForgotten(e *fsm.Entry) {
+	if m.isClusters(e.Key) && e.Now.NoPast {
+		noteInFolder(m.leasedGone, e.Key, momentOf(e.Now))
+		m.noteTreeForgotten(e.Key, fsm.Moment{})
+		return
+	}
 	if m.header.Level < fsm.Level3 || !e.Now.Leased {
 		m.noteTreeForgotten(e.Key, momentOf(e.Now))
 		return
@@ -354,6 +359,9 @@ func (m *model) unchangedRule(c *fsm.Command, op *fsm.Txn) *fsm.Decision {
 			newest = max(newest, by.Revision)
 		}
 		for key, e := range m.entries {
+			if m.isClusters(key) && !strings.Contains(u.Prefix, "canary@records/") {
+				continue
+			}
 			if covers(u.Prefix, key) && u.IgnoreLeased {
 				newest = max(newest, m.treeChanged(e).Revision)
 			} else if covers(u.Prefix, key) {

@@ -66,6 +66,9 @@ func (m *model) restore(c *fsm.Command, op *fsm.Restore) fsm.Decision {
 	m.restoreRequests(saved, number, laterMs)
 	if h.Level >= fsm.Level3 { // an older backup may have keys that were never part of a tree
 		maps.DeleteFunc(m.entries, func(key string, e *fsm.Entry) bool {
+			if m.isClusters(key) && e.Now.NoPast {
+				return true
+			}
 			return m.hasNoPast(key) && len(m.retained[key]) == 0 && m.treeKnownFrom(e).Revision == 0
 		})
 	}

@@ -449,8 +449,9 @@ func (m *model) refuseCondition(c *fsm.Command, code fsm.Code, current uint64, k
 
 // setValue writes the value at the newest revision. That ends a TTL, unless it has the token.
 func (m *model) setValue(c *fsm.Command, w change, p tokenOwner) (*fsm.Value, bool) {
-	keepsNoPast := m.hasNoPast(w.key) || m.isClusters(w.key)
-	if e := m.entries[w.key]; e != nil && !e.Now.NoPast && keepsNoPast {
+	if m.isClusters(w.key) {
+		delete(m.retained, w.key)
+	} else if e := m.entries[w.key]; e != nil && !e.Now.NoPast && m.hasNoPast(w.key) {
 		m.noteTreeForgotten(w.key, m.treeKnownFrom(e)) // the new value will hide that something is missing
 		delete(m.retained, w.key)
 	}

@@ -35,6 +35,7 @@ type Node interface {
 	Access() *fsm.Access
 	HasSchema(key string) bool
 	Watch(ctx context.Context, prefix string, after uint64) (*watch.Watcher, error)
+	WatchListed(ctx context.Context, prefix string, after uint64) (*watch.Watcher, error)
 	Settings() fsm.Settings
 	RequestWindow() time.Duration
 	IsLeader() bool

@@ -236,6 +236,10 @@ func (n *fakeNode) Watch(ctx context.Context, prefix string, after uint64) (*wat
 	return n.hub.Watch(ctx, prefix, after)
 }
 
+func (n *fakeNode) WatchListed(ctx context.Context, prefix string, after uint64) (*watch.Watcher, error) {
+	return n.hub.WatchListed(ctx, prefix, after)
+}
+
 func (n *fakeNode) Settings() fsm.Settings {
 	state, _ := n.own()
 	return state.Settings()

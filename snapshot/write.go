@@ -20,7 +20,7 @@ func Write(w io.Writer, s *fsm.State) (Info, error) { return write(w, s, content
 
 // WriteBackup writes what a restore of s needs. It leaves out the locks, the waiters and the requests
 // of both. Whoever can read a backup could otherwise take over a lock that is still held. Keys that
-// expire are left out too, see State.LeavesOut.
+// expire and the records of canaries are left out too, see State.LeavesOut.
 func WriteBackup(w io.Writer, s *fsm.State) (Info, error) { return write(w, s, contents{backup: true}) }
 
 // WriteMarkedBackup is WriteBackup for a node that encrypts its disk. The file says so, and a restore can keep

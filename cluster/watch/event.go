@@ -61,9 +61,30 @@ func (e *Event) size() int64 {
 	return int64(bytes)
 }
 
-// withPrefix returns the event with only the keys that start with prefix, or nil if there are none.
-func (e *Event) withPrefix(prefix string) *Event {
-	outside := func(c fsm.Change) bool { return !strings.HasPrefix(c.Key, prefix) }
+// selection says which keys a watcher gets.
+type selection struct {
+	prefix     string
+	onlyListed bool // see fsm.IsUnlisted
+}
+
+func (s selection) has(key string) bool {
+	if s.onlyListed && fsm.IsUnlisted(s.prefix, key) {
+		return false
+	}
+	return strings.HasPrefix(key, s.prefix)
+}
+
+// changes is State.Changes for the selected keys.
+func (s selection) changes(state *fsm.State, after uint64) ([]fsm.Change, bool) {
+	if s.onlyListed {
+		return state.ListedChanges(s.prefix, after)
+	}
+	return state.Changes(s.prefix, after)
+}
+
+// within returns the event with only the selected keys, or nil if there are none.
+func (e *Event) within(s selection) *Event {
+	outside := func(c fsm.Change) bool { return !s.has(c.Key) }
 	if !slices.ContainsFunc(e.Changes, outside) {
 		return e
 	}

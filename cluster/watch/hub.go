@@ -175,7 +175,16 @@ func (h *Hub) endAll(reason error) {
 // If the store no longer has all of these changes, the error is ErrCompacted. A watcher that needs
 // old changes may have to wait until others have read theirs. It gives up when ctx ends.
 func (h *Hub) Watch(ctx context.Context, prefix string, after uint64) (*Watcher, error) {
-	w := &Watcher{hub: h, prefix: prefix, ready: make(chan struct{}, 1), ended: make(chan struct{})}
+	return h.watch(ctx, selection{prefix: prefix}, after)
+}
+
+// WatchListed is Watch without the keys that clients are not shown, see fsm.IsUnlisted.
+func (h *Hub) WatchListed(ctx context.Context, prefix string, after uint64) (*Watcher, error) {
+	return h.watch(ctx, selection{prefix: prefix, onlyListed: true}, after)
+}
+
+func (h *Hub) watch(ctx context.Context, keys selection, after uint64) (*Watcher, error) {
+	w := &Watcher{hub: h, selection: keys, ready: make(chan struct{}, 1), ended: make(chan struct{})}
 	h.mu.Lock()
 	h.watchers.Add(1)
 	h.deliver() // while nobody watched, nobody delivered
@@ -184,7 +193,7 @@ func (h *Hub) Watch(ctx context.Context, prefix string, after uint64) (*Watcher,
 	w.queued, w.last = begin, after
 	h.add(w)
 	h.mu.Unlock()
-	past, history, err := h.past(ctx, prefix, after, begin)
+	past, history, err := h.past(ctx, keys, after, begin)
 	if err != nil {
 		w.Close()
 		return nil, err
@@ -223,7 +232,7 @@ func (h *Hub) remove(w *Watcher) {
 // past returns the events after the revision after, up to upTo. It takes them from the recent
 // events, or if those don't reach back far enough, from the state. Events from the state are not
 // shared with other watchers. history is about how many bytes they use, without the values' data.
-func (h *Hub) past(ctx context.Context, prefix string, after, upTo uint64) (events []*Event, history int, err error) {
+func (h *Hub) past(ctx context.Context, keys selection, after, upTo uint64) (events []*Event, history int, err error) {
 	h.recent.mu.Lock()
 	isRecent := after >= h.recent.start
 	if isRecent {
@@ -237,7 +246,7 @@ func (h *Hub) past(ctx context.Context, prefix string, after, upTo uint64) (even
 			return nil, 0, ctx.Err()
 		}
 		defer func() { <-h.historyReads }()
-		changes, complete := h.state().Changes(prefix, after)
+		changes, complete := keys.changes(h.state(), after)
 		if !complete {
 			return nil, 0, ErrCompacted
 		}
@@ -253,7 +262,7 @@ func (h *Hub) past(ctx context.Context, prefix string, after, upTo uint64) (even
 		if e.Revision > upTo {
 			break
 		}
-		if e = e.withPrefix(prefix); e != nil {
+		if e = e.within(keys); e != nil {
 			matching = append(matching, e)
 		}
 	}

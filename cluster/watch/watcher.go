@@ -5,8 +5,8 @@ import "sync"
 // Watcher receives the events under one prefix. Only one goroutine may call its methods, except for
 // Close.
 type Watcher struct {
+	selection
 	hub     *Hub
-	prefix  string
 	past    []*Event // from before the watch began; the first NewEvents returns them
 	history int      // see History
 	last    uint64   // revision that the last NewEvents returned
@@ -59,7 +59,7 @@ func (w *Watcher) NewEvents() (events []*Event, upTo uint64, err error) {
 	}
 	events, w.past = w.past, nil
 	for _, e := range queue {
-		if e = e.withPrefix(w.prefix); e != nil {
+		if e = e.within(w.selection); e != nil {
 			events = append(events, e)
 		}
 	}

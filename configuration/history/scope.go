@@ -16,25 +16,25 @@ const (
 	WithLeased              // all values
 )
 
-// Entries is State.Entries without the records of jobs. They are no configuration, and a rollback must not make
-// a job repeat a run.
+// Entries is State.Entries without the records of jobs and canaries. They are no configuration, and a rollback must
+// not make a job repeat a run.
 func Entries(s *fsm.State, prefix, after string) iter.Seq[*fsm.Entry] {
-	return withoutJobs(s.Entries(prefix, after))
+	return withoutRecords(prefix, s.Entries(prefix, after))
 }
 
 // ScanEntries is Entries for a loop that keeps no entry or value, see State.ScanEntries.
 func ScanEntries(s *fsm.State, prefix string) iter.Seq[*fsm.Entry] {
-	return withoutJobs(s.ScanEntries(prefix, ""))
+	return withoutRecords(prefix, s.ScanEntries(prefix, ""))
 }
 
-func withoutJobs(entries iter.Seq[*fsm.Entry]) iter.Seq[*fsm.Entry] {
+func withoutRecords(prefix string, entries iter.Seq[*fsm.Entry]) iter.Seq[*fsm.Entry] {
 	return func(yield func(*fsm.Entry) bool) {
 		for e := range entries {
 			last := e.Now
 			if last.Deleted && len(e.Earlier) > 0 {
 				last = e.Earlier[0]
 			}
-			if !document.IsJobRecord(last.ContentType) && !yield(e) {
+			if !document.IsJobRecord(last.ContentType) && !fsm.IsUnlisted(prefix, e.Key) && !yield(e) {
 				return
 			}
 		}

@@ -97,7 +97,8 @@ paths:
       x-traits: [Ordinary]
       x-values: true
       description: >-
-        Needs the right `read` on all keys with the prefix. Get all pages from the same node.
+        Needs the right `read` on all keys with the prefix. Get all pages from the same node. The
+        records of canaries are left out, unless the prefix contains `canary@records/`.
       parameters:
         - $ref: '#/components/parameters/Prefix'
         - $ref: '#/components/parameters/Limit'
@@ -637,7 +638,7 @@ paths:
       x-values: true
       description: |
         The response does not end, so read it as a stream. `Accept` chooses the format. Needs the
-        right `read` on all keys with the prefix.
+        right `read` on all keys with the prefix. Like a list, it leaves out the records of canaries.
 
         A server-sent event has the revision as its `id`, the type as its `event`, and the JSON as
         its `data`.

@@ -53,11 +53,12 @@ func (p *restorePreview) Preview(before, after *fsm.State) {
 	}
 }
 
-// lastingEntries yields the keys that exist and don't expire. Each entry is only valid until the next.
+// lastingEntries yields the keys that exist and don't expire, without the records of canaries. Each entry is only
+// valid until the next.
 func lastingEntries(s *fsm.State) iter.Seq[*fsm.Entry] {
 	return func(yield func(*fsm.Entry) bool) {
 		for e := range s.ScanEntries("", "") {
-			if !e.Now.Deleted && !e.Now.Leased && !yield(e) {
+			if !e.Now.Deleted && !e.Now.Leased && !fsm.IsCanaryRecord(e.Key) && !yield(e) {
 				return
 			}
 		}

@@ -43,6 +43,10 @@ func (h *Handlers) GetDocument(w http.ResponseWriter, c *call.Call) error {
 // mayChangeTree is false for a key that expires, unless it may have replaced configuration.
 func mayChangeTree(change fsm.Change) bool { return !change.Value.Leased || !change.Value.NoPast }
 
+func isInDocument(prefix string, e *fsm.Entry) bool {
+	return document.IsConfiguration(e.Now.ContentType, e.Now.Leased) && !fsm.IsUnlisted(prefix, e.Key)
+}
+
 // treeMeasure is what a walk over a tree finds, which ends at the limits of a document.
 type treeMeasure struct {
 	keys, bytes int
@@ -54,7 +58,7 @@ type treeMeasure struct {
 func measureTree(state *fsm.State, prefix string) (m treeMeasure) {
 	var newest uint64
 	for e := range state.TreeEntries(prefix) {
-		if !document.IsConfiguration(e.Now.ContentType, e.Now.Leased) {
+		if !isInDocument(prefix, e) {
 			continue
 		}
 		m.keys, m.bytes, newest = m.keys+1, m.bytes+len(e.Key)+len(e.Now.Data), max(newest, e.Now.Revision)
@@ -104,7 +108,7 @@ func sendDocument(w http.ResponseWriter, c *call.Call, state *fsm.State, prefix 
 	}
 	keys := make([]document.Key, 0, m.keys)
 	for e := range state.TreeEntries(prefix) {
-		if v := e.Now; document.IsConfiguration(v.ContentType, v.Leased) {
+		if v := e.Now; isInDocument(prefix, e) {
 			c.Reads.Add(e.Key, v)
 			keys = append(keys, document.Key{Name: e.Key[len(prefix):], Data: v.Data, ContentType: v.ContentType, Kind: v.Kind})
 		}

@@ -50,6 +50,9 @@ func (w *keyWalk) entries(state *fsm.State) iter.Seq[*fsm.Entry] {
 }
 
 func (w *keyWalk) matches(key string) bool {
+	if fsm.IsUnlisted(w.prefix, key) {
+		return false
+	}
 	return w.contains == "" || strings.Contains(strings.ToLower(key), w.contains)
 }
 

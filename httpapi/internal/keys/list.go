@@ -96,11 +96,13 @@ func findKeys(c *call.Call, state *fsm.State, revision uint64, walk *keyWalk, va
 		if err := c.Context().Err(); err != nil {
 			return nil, "", err // the caller has hung up
 		}
-		v, err := listedValue(state, e, revision)
-		if err != nil {
-			return nil, "", err
+		var v *fsm.Value
+		if walk.matches(e.Key) {
+			if v, err = listedValue(state, e, revision); err != nil {
+				return nil, "", err
+			}
 		}
-		if v == nil || !walk.matches(e.Key) {
+		if v == nil {
 			last = e.Key
 			if skipped++; skipped == maxSkipped {
 				return found, last, nil

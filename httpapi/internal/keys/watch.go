@@ -32,6 +32,7 @@ const (
 type Watches struct {
 	Node interface {
 		Watch(ctx context.Context, prefix string, after uint64) (*watch.Watcher, error)
+		WatchListed(ctx context.Context, prefix string, after uint64) (*watch.Watcher, error)
 		Read(ctx context.Context) (*fsm.State, error)
 		Access() *fsm.Access
 		Age() time.Duration
@@ -144,7 +145,7 @@ func (s *Watches) newWatcher(ctx context.Context, prefix string, after, now uint
 			Facts: wire.Facts{Revision: now},
 		}
 	}
-	watcher, err := s.Node.Watch(ctx, prefix, after)
+	watcher, err := s.Node.WatchListed(ctx, prefix, after)
 	if errors.Is(err, watch.ErrCompacted) {
 		return nil, &problem.Problem{
 			Code: wire.CodeCompacted, Detail: fmt.Sprintf("the store no longer has all changes after revision %d. List the keys, and watch from the revision of the list", after),

@@ -220,6 +220,9 @@ func (t *timeline) addWrites() {
 		if !fsm.Covers(t.resource, e.Key) {
 			break
 		}
+		if fsm.IsUnlisted(t.resource, e.Key) {
+			continue
+		}
 		if keys++; keys > maxTimelineKeys {
 			t.reach.LastKey = last
 			break

@@ -118,7 +118,7 @@ func refusalReason(d *fsm.Decision, sizes fsm.Sizes) string {
 		case fsm.LimitQuotaBytes:
 			return fmt.Sprintf("%q has a quota of %d bytes, history included. Delete keys, or have an administrator raise it or shorten the retention", subject, d.Bound)
 		case fsm.LimitQuotaRolloutBytes:
-			return fmt.Sprintf("reports, locks and fences under %q would exceed their quota of %d bytes. Use fewer consumers, or have an administrator raise --max-bytes of %q above this quota", wire.RolloutPrefix+subject, d.Bound, subject)
+			return fmt.Sprintf("reports, records of canaries, locks and fences under %q would exceed their quota of %d bytes. Use fewer consumers, or have an administrator raise --max-bytes of %q above this quota", wire.RolloutPrefix+subject, d.Bound, subject)
 		case fsm.LimitQuotaLockBytes:
 			return fmt.Sprintf("locks and fences under %q have used up their quota of %d bytes. fencekv locks ls --all lists them. %s. Waiters and the TTLs of keys count too. Use the same names again and wait for no lock with a value, or have an administrator raise --max-bytes above this quota", subject, d.Bound, fenceLifetime)
 		case "value":

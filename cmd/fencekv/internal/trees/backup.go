@@ -89,7 +89,7 @@ func (b Backup) List(ctx context.Context, a *cli.App, s Selection) (wire.List, e
 		list := wire.List{Keys: []wire.ListedKey{}}
 		info, err := format1.Scan(plain, func(e *fsm.Entry) {
 			switch {
-			case e.Now.Deleted || !strings.HasPrefix(e.Key, s.Prefix):
+			case e.Now.Deleted || !strings.HasPrefix(e.Key, s.Prefix) || fsm.IsUnlisted(s.Prefix, e.Key):
 			case s.Limit > 0 && len(list.Keys) == s.Limit:
 				list.Next = list.Keys[s.Limit-1].Key
 			default:
