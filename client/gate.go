@@ -29,6 +29,8 @@ type Gate struct {
 	client *Client
 	query  url.Values // what all its requests have
 	marks  bool       // see WithCanaries
+
+	reporter *Reporter // hears whether the program is a canary; nil if there is none, or if the Trees say so
 }
 
 // NewGate returns the gate of a program that reads the keys under prefixes. r needs
@@ -37,6 +39,7 @@ func (c *Client) NewGate(prefixes []string, r *Reporter) *Gate {
 	g := &Gate{client: c, query: url.Values{"prefix": {strings.Join(prefixes, wire.LayerSeparator)}}}
 	if r != nil && r.key != nil {
 		g.query.Set("consumer", r.key.Key())
+		g.reporter = r
 	}
 	return g
 }
@@ -106,6 +109,9 @@ func (g *Gate) ask(ctx context.Context, t, known *Tree, runs bool) (*Tree, error
 		return nil, err
 	case a.Outdated:
 		return nil, errOutdated
+	}
+	if g.reporter != nil && ctx.Err() == nil { // a poll that was dropped is about older keys
+		g.reporter.markCanary(a.Canary)
 	}
 	usable := &Tree{Revision: a.Revision, StoreID: t.StoreID, Keys: t.Keys, Canary: a.Canary && g.marks}
 	if len(a.Held) > 0 {

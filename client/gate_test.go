@@ -37,6 +37,7 @@ type stageStep struct {
 	Problem *Problem
 	Refuses bool
 	Shows   map[string]string // nil if the program is not called
+	Delayed bool              // the report comes a second after the program has accepted the keys
 	Report  stageReport
 }
 
@@ -150,6 +151,14 @@ func playStages(t *testing.T, steps []stageStep) {
 			t.Errorf("step %d is silent for %s, so a proxy may end it", i, wait)
 		}
 		asked.respond <- nodeResponse(step.Answer, step.Problem)
+		if step.Delayed {
+			time.Sleep(time.Second - time.Millisecond)
+			synctest.Wait()
+			if r.newest.State != wire.ConsumerTrying {
+				t.Errorf("step %d reports %s within a second", i, r.newest.State)
+			}
+			time.Sleep(time.Millisecond)
+		}
 		time.Sleep(time.Millisecond)
 		synctest.Wait()
 		n := r.newest

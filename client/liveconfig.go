@@ -228,7 +228,7 @@ func (l *LiveConfig[T]) receive(a *configAnswer) {
 		l.retries.first = nil
 	}
 	document := configDocument{a.Digest, a.Document, a.Origins}
-	tree := subject{&Tree{Revision: a.Revision, Held: a.Held}, &document}
+	tree := subject{&Tree{Revision: a.Revision, Held: a.Held, Canary: a.Canary}, &document}
 	before := l.refusal
 	isNew := !l.bindsAlike(document, before.document)
 	switch {
@@ -238,7 +238,7 @@ func (l *LiveConfig[T]) receive(a *configAnswer) {
 		l.good = document
 		l.refusal = configRefusal{}
 	default:
-		if a.SkipTrying {
+		if a.SkipTrying && !a.Canary {
 			l.reporter.endQuiet()
 		} else if isNew { // a rollout must not miss the refusal
 			l.reporter.trying(tree)

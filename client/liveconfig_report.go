@@ -14,6 +14,7 @@ func (r *Reporter) forgetRevisions() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stopDelay()
+	r.probation.cancel()
 	r.said, r.newest = statement{}, wire.ConsumerReport{}
 }
 
@@ -36,11 +37,12 @@ func (r *Reporter) leave(orderly bool) {
 	r.mu.Lock()
 	r.stopDelay()
 	r.stopHealth()
+	r.closeProbation(orderly)
 	r.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), r.closeTimeout())
 	defer cancel()
 	r.key.leaving.Store(true)
-	r.key.flush(ctx) // a rollout must not miss a refusal
+	r.key.flush(ctx) // a rollout must not miss a refusal or a pass
 	var farewell func(context.Context, uint64)
 	if orderly {
 		farewell = r.sayStopped

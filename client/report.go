@@ -63,7 +63,9 @@ type Reporter struct {
 	mu         sync.Mutex          // guards the fields below
 	said       statement           // the program's latest; zero before the first one
 	check      *healthCheck        // nil without ReporterOptions.Health
-	newest     wire.ConsumerReport // made of those two
+	probation  probation           // takes the place of a missing check
+	isMarked   bool                // a Gate without WithCanaries says that the program is a canary
+	newest     wire.ConsumerReport // made of the fields above
 	delayed    *time.Timer         // passes newest on to key; nil if that has it
 	quiet      *backoff.ExponentialBackOff
 	quietUntil time.Time
@@ -143,7 +145,8 @@ func (r *Reporter) trying(t subject) {
 	}
 }
 
-// Healthy says that your program works with t.
+// Healthy says that your program works with t. If it tries t as a canary and has no health check, the store hears
+// that a second later, or at Close. So keys that end the program at once reach no other instance. Healthy doesn't wait.
 func (r *Reporter) Healthy(t *Tree) { r.set(wire.ConsumerHealthy, subject{Tree: t}, "") }
 
 // Refused says that your program does not work with t, and why. In the report, the values of t and of
@@ -162,7 +165,8 @@ func (r *Reporter) Stopping() {
 }
 
 // Close removes the report, and waits up to three seconds for that. If your program is not healthy then, a
-// rollout counts it as failed, except after Stopping. The health check plays no part in that.
+// rollout counts it as failed, except after Stopping. The health check plays no part in that. A canary that has only
+// just accepted its keys passes, unless Close is deferred and runs during a panic.
 func (r *Reporter) Close() {
 	if r.key == nil {
 		return
@@ -170,8 +174,13 @@ func (r *Reporter) Close() {
 	r.mu.Lock()
 	r.stopDelay()
 	r.stopHealth()
-	orderly := r.said.state == wire.ConsumerHealthy || r.stopping && r.said.state == wire.ConsumerTrying
-	sick := r.newest.Sick
+	r.closeProbation(!isPanicking())
+	state := r.said.state
+	if r.check == nil { // a canary that has not passed is still trying
+		state = r.newest.State
+	}
+	orderly := state == wire.ConsumerHealthy || r.stopping && state == wire.ConsumerTrying
+	isAwaited := r.newest.Sick || r.probation.hasBegun
 	r.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), r.closeTimeout())
 	defer cancel()
@@ -180,7 +189,7 @@ func (r *Reporter) Close() {
 	if orderly {
 		farewell = r.sayStopped
 	}
-	if !orderly || sick {
+	if !orderly || isAwaited {
 		r.key.flush(ctx) // the last report must show how the program has ended
 	}
 	_ = r.key.remove(ctx, farewell) // if this fails, the key ends with its TTL
@@ -235,10 +244,11 @@ func (r *Reporter) setLocked(state string, t subject, cause string) bool {
 		return false
 	}
 	onlyRevision := repeated && state == wire.ConsumerHealthy
+	r.tellProbation(state, t.Canary || r.isMarked)
 	t.Tree = &Tree{Revision: t.Revision, Held: t.Held, Keys: t.Keys} // the caller may reuse its Tree
 	r.said = statement{state, t, cause, r.reasons.shown(cause, t, state == wire.ConsumerHealthy)}
 	r.compose()
-	if onlyRevision {
+	if onlyRevision && r.newest.State == last.State {
 		r.sendWhenQuiet()
 	} else {
 		r.send()
@@ -250,6 +260,9 @@ func (r *Reporter) setLocked(state string, t subject, cause string) bool {
 func (r *Reporter) compose() {
 	last, t := r.newest, r.said.about
 	state, sick := r.check.combine(r.said.state)
+	if state == wire.ConsumerHealthy && r.probation.lasts() {
+		state = wire.ConsumerTrying
+	}
 	r.newest = wire.ConsumerReport{
 		Name: r.options.Name, Prefixes: r.options.Prefixes, State: state, StartedMs: r.started.UnixMilli(),
 		Revision: t.Revision, Running: last.Running, Reason: r.said.reason, Failed: firstFailure(last.Failed, state, t.Revision),
@@ -264,6 +277,7 @@ func (r *Reporter) compose() {
 	}
 	if state == wire.ConsumerHealthy {
 		r.newest.Running, r.newest.RunningHeld = t.Revision, t.Held
+		r.probation.cancel()
 	}
 	// Only the program knows whether keys make a difference to it. Sickness must not make it a canary.
 	if r.options.Stages && r.said.state != wire.ConsumerHealthy {

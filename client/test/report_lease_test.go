@@ -18,9 +18,14 @@ import (
 )
 
 // storedReport returns the only report under web/.
-func storedReport(t *testing.T, c *bubble.Cluster) (entry *client.Entry, report wire.ConsumerReport) {
+func storedReport(t *testing.T, c *bubble.Cluster) (*client.Entry, wire.ConsumerReport) {
 	t.Helper()
 	time.Sleep(time.Second)
+	return readReport(t, c)
+}
+
+func readReport(t *testing.T, c *bubble.Cluster) (entry *client.Entry, report wire.ConsumerReport) {
+	t.Helper()
 	page, err := c.Client().List(t.Context(), "rollouts/web/")
 	if err != nil || len(page.Keys) != 1 || !page.Keys[0].Leased {
 		t.Fatalf("got the reports %+v, %v", page, err)

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -36,6 +37,7 @@ type stageStep struct {
 	}
 	Refuses bool
 	Shows   map[string]string
+	Delayed bool // the report comes a second after the program has accepted the keys
 	Report  *stageReport
 }
 
@@ -187,10 +189,15 @@ func (m *admissionMock) play(t *testing.T, program *consumer, step stageStep) {
 		}
 		return r
 	}
+	var decided time.Time
 	if step.Shows != nil {
 		program.sees(t, step.Shows)
 		harness.Await(t, "the report trying", func() bool { r := report(); return r != nil && r.State == wire.ConsumerTrying })
+		decided = time.Now()
 		program.says(t, map[bool]string{true: "no", false: "accept"}[step.Refuses])
 	}
 	harness.Await(t, fmt.Sprintf("the report %+v", step.Report), func() bool { return cmp.Equal(step.Report, report(), cmpopts.EquateEmpty()) })
+	if took := time.Since(decided); step.Delayed && took < time.Second {
+		t.Errorf("it has passed after %s", took)
+	}
 }

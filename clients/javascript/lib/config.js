@@ -28,7 +28,6 @@ export class Config {
   #refused; // the identity of the last offer and the reason, if it was refused
   #saved; // the identity in the cache
   #store;
-  #failed; // the first revision refused since it was healthy
   #trouble; // why the store gives no offers
 
   /**
@@ -225,15 +224,13 @@ export class Config {
   }
 
   /** @param {string} state @param {ConfigOffer} offer @param {string} [reason] */
-  #report(state, { store, revision, held }, reason) {
+  #report(state, { store, revision, held, canary }, reason) {
     // The revisions of another store mean nothing.
     const reset = store !== this.#store &&
       { running: 0, runningHeld: undefined, tried: { revision: 0 } };
     this.#store = store;
-    if (reset || state === "healthy") this.#failed = undefined;
-    if (state === "refused") this.#failed ??= revision;
     const tried = state !== "healthy" && { tried: { revision, held } };
-    const fields = { store, revision, held, reason, failed: this.#failed, ...reset, ...tried };
+    const fields = { store, revision, held, canary, reason, ...reset, ...tried };
     return this.#reporter.send(state, fields);
   }
 

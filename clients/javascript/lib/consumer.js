@@ -23,18 +23,18 @@ export async function* consume(nodes, follower, reporter, { prefix, use, signal,
     for await (const stored of follower.trees({ afterEachList: true })) {
       const view = await admission.viewOf(stored);
       if (!view || signal?.aborted) continue;
-      const { tree: { keys, storeId, storeRevision: revision }, held } = view;
+      const { tree: { keys, storeId, storeRevision: revision }, held, canary } = view;
       const state = JSON.stringify([storeId, keys.map((k) => [k.key, k.revision, k.missing])]);
       const isNew = state !== shown;
       if (isNew) {
         shown = state;
-        await reporter.send("trying", { store: storeId, revision, held });
+        await reporter.send("trying", { store: storeId, revision, held, canary });
         if (signal?.aborted) break;
         reporter.mask?.add(keys.map(valueOfKey));
         reason = await refusalOf(use, view.tree);
         if (!reason) reporter.mask?.accept();
       }
-      const fields = { store: storeId, revision, held, reason };
+      const fields = { store: storeId, revision, held, canary, reason };
       await reporter.send(reason ? "refused" : "healthy", fields);
       if (isNew && !reason) yield view.tree;
     }
@@ -78,7 +78,7 @@ class Admission {
     this.#onRetry = onRetry;
   }
 
-  // Returns {tree, held}, or nothing if there is nothing to show until the next tree or news.
+  // Returns {tree, held, canary}, unless there is nothing to show until the next tree or news.
   async viewOf(tree) {
     const news = this.#news;
     this.close();
@@ -100,7 +100,8 @@ class Admission {
     const byKey = new Map([...tree.keys, ...answer.keys].map((each) => [each.key, each]));
     const keys = [...byKey.values()].filter(({ deleted }) => !deleted)
       .sort((a, b) => (a.key < b.key ? -1 : 1));
-    return { tree: { ...tree, keys, storeRevision: answer.revision }, held: answer.held };
+    const { revision, held, canary = false } = answer;
+    return { tree: { ...tree, keys, storeRevision: revision }, held, canary };
   }
 
   close() {

@@ -13,7 +13,7 @@ export const OFFER_WAIT_MS = 25_000; // proxies take a longer silence for a fail
  * @property {string} store
  * @property {number} revision
  * @property {number[]} held
- * @property {boolean} canary stages still hold it back from others
+ * @property {boolean} canary it is still held back from others
  * @property {boolean} skipTrying nothing depends on that report
  * @property {string} identity
  * @property {string} text the whole response
@@ -92,6 +92,7 @@ export class Offers {
     if (etag && etag === this.#etag) return undefined; // a proxy has dropped If-None-Match
     this.#etag = etag;
     const identity = text && identityOf(text);
-    return { store, revision, held, canary, skipTrying: !!fields.skipTrying, identity, text, flaw };
+    const skipTrying = Boolean(fields.skipTrying) && !canary;
+    return { store, revision, held, canary, skipTrying, identity, text, flaw };
   }
 }

@@ -33,6 +33,8 @@ export class Registration {
   #news = new AbortController(); // ends the pauses between tries
   #onPut = new AbortController(); // aborts after a put of the newest value, or after trouble
   #farewell; // the reason with which close deletes the key, if it does
+  #lastPut; // of a report that must be stored before that, if there is one
+  #stored; // the text of the last report that the store has confirmed
   #done;
   #token; // of the last put
   #leaseId; // of the last put, unless that lease is known to be over
@@ -71,13 +73,15 @@ export class Registration {
     if (!registration.#reported) await sleep(CLOSE_PATIENCE_MS, registration.#onPut.signal);
   }
 
-  static closeWith(registration, farewell) {
+  static closeWith(registration, farewell, lastPut) {
     registration.#farewell = farewell;
+    registration.#lastPut = lastPut;
     return registration.close();
   }
 
   // After a delete, the lease ends with its TTL. A first put may have arrived without a response.
-  static removeAtExit(registration, farewell) {
+  static removeAtExit(registration, farewell, lastPut) {
+    if (registration.#lacks(lastPut)) registration.#nodes.sendAtExit([lastPut]);
     const release = registration.#leaseId ? [registration.#leaseRequest("release")] : [];
     registration.#nodes.sendAtExit(farewell ? registration.#deleteRequests(farewell) : release);
   }
@@ -135,6 +139,11 @@ export class Registration {
     if (!this.#leaseId) return;
     // If these fail, the key ends with its TTL.
     const sendLast = (request) => this.#send(request, this.#givenUp, "end").catch(() => {});
+    if (this.#lacks(this.#lastPut)) {
+      const answer = await sendLast({ ...this.#lastPut, requestId: randomId() });
+      const { leaseId, token } = answer ? jsonOf(answer) : {};
+      if (leaseId) [this.#leaseId, this.#token] = [leaseId, token];
+    }
     for (const request of this.#deleteRequests(this.#farewell)) {
       if (await sendLast({ ...request, requestId: randomId() })) break;
     }
@@ -154,8 +163,13 @@ export class Registration {
     if (!leaseId) return undefined; // the key has ended since a first copy
     [this.#leaseId, this.#token] = [leaseId, token];
     this.#confirm(answer);
+    this.#stored = put.report?.text;
     if (put === this.#put) this.#onPut.abort();
     return answer;
+  }
+
+  #lacks(put) {
+    return put !== undefined && put.report.text !== this.#stored;
   }
 
   /** Returns when a report needs a new lease, or after close. @param {object} granted */
@@ -177,6 +191,7 @@ export class Registration {
       const busyMs = report.pressing ? REPORT_PACE.widenMs : REPORT_LATE_MS;
       if (!(await lease.update(report, this.#stay(() => !report.pressing, busyMs)))) break;
       this.#reported = undefined;
+      this.#stored = report.text;
       if (report === this.#put.report) this.#onPut.abort();
     }
     unlisten();

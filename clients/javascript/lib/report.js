@@ -5,6 +5,7 @@ import { errorOf } from "./errors.js";
 import { isOrderlyExit, onExit } from "./exit.js";
 import { HealthCheck } from "./healthcheck.js";
 import { ValueMask } from "./mask.js";
+import { Probation } from "./probation.js";
 import { isRefusal, Registration } from "./register.js";
 
 // Farewells. Without one, a consumer counts as crashed, but that may have been a deployment.
@@ -21,7 +22,8 @@ export class Reporter {
   #registration;
   #said; // the program's latest statement about its values
   #check; // undefined without a health check
-  #report; // made of those two
+  #probation; // undefined with one
+  #report; // made of those three
   #firstFarewell; // of close; empty for none
   #closed;
   #forgetExit;
@@ -34,19 +36,25 @@ export class Reporter {
     this.#put = put;
     this.#register = register;
     this.#report = { name, prefixes, stages: true, startedMs: Date.now(), running: 0 };
-    if (!health) return;
+    if (!health) {
+      this.#probation = new Probation(() => this.#publish(this.#compose()));
+      return;
+    }
     this.#check = new HealthCheck(health, () => this.#publish(this.#compose()));
     this.mask = new ValueMask();
   }
 
   // Waits a moment for the store unless all is well, so that a crash counts against the revision.
   // Further fields stay in later reports, apart from the reason.
-  async send(state, { store, revision, held: changes, reason = undefined, ...fields }) {
+  async send(state, { store, revision, held: changes, canary, reason = undefined, ...fields }) {
     if (this.#closed) return;
     const isSameStore = store === this.#said?.store;
-    this.#said = { state, store, revision, held: changes.length > 0 ? changes : undefined, reason };
+    const held = changes.length > 0 ? changes : undefined;
+    this.#said = { state, store, revision, held, canary, reason };
     this.hasValues ||= state === "healthy";
     this.#check?.note(state);
+    if (!isSameStore) this.#probation?.cancel();
+    this.#probation?.note(state, canary);
     const isNew = this.#publish(this.#compose(fields, isSameStore));
     if (isNew && state !== "healthy") await Registration.awaitPut(this.#registration);
   }
@@ -62,45 +70,62 @@ export class Reporter {
    */
   #compose(fields = {}, isSameStore = true) {
     const { state: said, revision, held, reason } = this.#said;
-    const { state, isSick } = this.#check?.combine(said) ?? { state: said, isSick: false };
+    const delayed = said === "healthy" && this.#probation?.isRunning ? "trying" : said;
+    const { state, isSick } = this.#check?.combine(said) ?? { state: delayed, isSick: false };
     const running = state === "healthy" && { running: revision, runningHeld: held };
-    const report = { ...this.#report, state, revision, held, reason, ...fields, ...running };
-    if (!this.#check) return report;
-    if (isSick) report.reason = SICK_PREFIX + this.mask?.hide(this.#check.failure);
     // Only here is it known whether the program has got over its failure.
     const failed = firstFailure(isSameStore ? this.#report.failed : undefined, state, revision);
+    const report =
+      { ...this.#report, state, revision, held, reason, failed, ...fields, ...running };
+    if (!this.#check) return report;
+    if (isSick) report.reason = SICK_PREFIX + this.mask?.hide(this.#check.failure);
     const warning = said === "healthy" && this.#check.warning;
     const checkFailure = (warning && this.mask?.hide(warning)) || undefined;
-    return { ...report, failed, hasCheck: true, sick: isSick || undefined, checkFailure };
+    return { ...report, hasCheck: true, sick: isSick || undefined, checkFailure };
   }
 
   /** Stores a report in the background, and returns true, unless it says nothing new. */
   #publish(report) {
     if (this.#closed || JSON.stringify(report) === JSON.stringify(this.#report)) return false;
     this.#report = report;
-    const text = JSON.stringify(report);
-    const pressing = report.state !== "healthy";
-    const renews = this.#said.state === "trying";
-    const put = { ...this.#put(text), report: { text, pressing, renews } };
+    const put = this.#putOf(report);
     if (this.#registration) {
       Registration.replace(this.#registration, put);
     } else {
       this.#registration = this.#register(put);
       this.#forgetExit = onExit((code) => {
         const farewell = this.#farewell(isOrderlyExit(code) ? STOPPED : FAILED);
-        Registration.removeAtExit(this.#registration, farewell);
+        Registration.removeAtExit(this.#registration, farewell, this.#lastPut(farewell));
       });
     }
     return true;
   }
 
+  #putOf(report) {
+    const text = JSON.stringify(report);
+    const pressing = report.state !== "healthy";
+    const renews = this.#said.state === "trying";
+    return { ...this.#put(text), report: { text, pressing, renews } };
+  }
+
+  // Ends the probation, and returns the put with which a short job passes at its orderly exit.
+  #lastPut(farewell) {
+    const isAwaited = this.#probation?.isRunning || this.#said.canary;
+    this.#probation?.cancel();
+    const passes = farewell === STOPPED && this.#said.state === "healthy" && !this.#check;
+    return isAwaited && passes ? this.#putOf(this.#compose()) : undefined;
+  }
+
   close(farewell) {
     this.stopping();
     this.#firstFarewell ??= farewell;
-    this.#closed ??= !this.#registration ||
-      Registration.closeWith(this.#registration, this.#farewell(farewell))
-        .finally(this.#forgetExit);
+    this.#closed ??= !this.#registration || this.#remove(this.#farewell(farewell));
     return this.#closed;
+  }
+
+  #remove(farewell) {
+    return Registration.closeWith(this.#registration, farewell, this.#lastPut(farewell))
+      .finally(this.#forgetExit);
   }
 
   // A program that has refused all values it ever got has failed, however it ends.

@@ -399,7 +399,7 @@ class _Follower:
         if state != "healthy" and not self._only_forks():
             fields.update(tried={"revision": offer.revision, "held": offer.held})
         fields.update(reason=reason, failed=self._failed)
-        self._reporter.send(state, offer.store, offer.revision, offer.held, **fields)
+        self._reporter.send(state, offer.store, offer.revision, offer.held, offer.canary, **fields)
 
     def _only_forks(self) -> bool:
         """Report whether the process leaves the values to its children, like gunicorn's master.

@@ -25,6 +25,7 @@ class View(NamedTuple):
 
     tree: Tree
     held: list[int]
+    is_canary: bool
 
 
 class Consumer(Generator[Tree, None, None]):
@@ -116,17 +117,18 @@ class Loop:
     def _accepted_trees(self) -> Generator[Tree, None, None]:
         shown, reason = None, ""
         with closing(self._follower.every_tree(self._has_news)) as trees:
-            for tree, held in filter(None, map(self._admission.view_of, trees)):
+            for tree, held, is_canary in filter(None, map(self._admission.view_of, trees)):
+                about = tree.store_id, tree.revision, held, is_canary
                 keys = tree.store_id, [(e.key, e.revision, e.missing) for e in tree.values()]
                 if is_new := keys != shown:
                     shown = keys
-                    self._reporter.send("trying", tree.store_id, tree.revision, held)
+                    self._reporter.send("trying", *about)
                     self._check_running()
                     self._checking = True
                     reason = _try(self._use, tree)
                     self._checking = False
                 state = "refused" if reason else "healthy"
-                self._reporter.send(state, tree.store_id, tree.revision, held, reason=reason)
+                self._reporter.send(state, *about, reason=reason)
                 if is_new and not reason:
                     yield tree
 
@@ -238,4 +240,5 @@ class _Admission:
             return None
         entries = dict(tree) | {item["key"]: parse_entry(item) for item in answer["keys"]}
         kept = {key: entries[key] for key in sorted(entries) if not entries[key].deleted}
-        return View(Tree(kept, answer["revision"], tree.store_id), answer["held"])
+        usable = Tree(kept, answer["revision"], tree.store_id)
+        return View(usable, answer["held"], answer.get("canary", False))

@@ -21,7 +21,7 @@ class Offer(NamedTuple):
     store: str
     revision: int
     held: list[int]
-    canary: bool  # stages still hold it back from others
+    canary: bool  # it is still held back from others
     skips_trying: bool  # nothing depends on that report
     digest: str
     response: bytes
@@ -100,7 +100,7 @@ class Offers:
             revision=fields.get("revision", 0),
             held=fields.get("held", []),
             canary=fields.get("canary", False),
-            skips_trying=fields.get("skipTrying", False),
+            skips_trying=fields.get("skipTrying", False) and not fields.get("canary"),
             digest="" if flaw else digest_of(text),
             response=text,
             flaw=flaw,

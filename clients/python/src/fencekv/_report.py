@@ -9,6 +9,7 @@ from typing import Any
 
 from ._call import Call
 from ._health_check import HealthCheck
+from ._probation import Probation
 from ._report_key import Report, ReportKey
 
 _MAX_FIELDS = 5  # in a reason
@@ -43,12 +44,14 @@ class Reporter:
         self._registration: ReportKey | None = None
         self._farewell: str | None = None  # set by the first close
         self._silence: list[None] = []  # unlike a flag, it has an atomic pop
-        self._mutex = threading.Lock()  # guards the next two. Only send and end_silence take it
+        self._mutex = threading.Lock()  # guards the next three. Only send and end_silence take it
         self._said: dict[str, object] = {"name": name, "prefixes": prefixes, "stages": True}
         self._said.update(startedMs=_now_ms(), running=0)
         self._store = ""
+        self._is_canary = False
         self._check: HealthCheck | None = None
-        self._published: dict[str, object] = {}  # with a check, its mutex guards this
+        self._probation = Probation(self._publish)  # unused with a check
+        self._published: dict[str, object] = {}  # the mutex of the check or the probation guards it
 
     def add_check(
         self, health: Callable[[], object], within: float, only_forks: Callable[[], bool] = bool
@@ -77,7 +80,13 @@ class Reporter:
         self._remove_if_closed()
 
     def send(
-        self, state: str, store: str, revision: int, held: list[int], **fields: object
+        self,
+        state: str,
+        store: str,
+        revision: int,
+        held: list[int],
+        is_canary: bool,
+        **fields: object,
     ) -> None:
         """Wait a moment for the store unless all is well, so that a crash counts against revision.
 
@@ -90,7 +99,7 @@ class Reporter:
                 said.update(running=revision, runningHeld=held)
             if said == self._said or self._farewell is not None:
                 return
-            self._said, self._store = said, store
+            self._said, self._store, self._is_canary = said, store, is_canary
             if self.is_silent():
                 return
             is_first = not self._registration
@@ -124,24 +133,27 @@ class Reporter:
         if self._check:
             self._check.tell(self._said, self._store)
         else:
-            self._publish(self._said)
+            self._probation.tell(self._said, self._store, self._is_canary)
 
     def _publish(self, report: dict[str, object]) -> None:
         if report == self._published or self._farewell is not None:
             return
         self._published = report
-        present = {name: value for name, value in report.items() if value not in (None, "", [])}
-        text = json.dumps(present)
-        pressing = report["state"] != "healthy"
-        newest = Report(text.encode(), self._put(self.key, text), pressing)
+        newest = self._encode(report)
         if self._registration:
             self._registration.replace(newest)
         else:
             self._registration = self._register(self.key, newest)
 
+    def _encode(self, report: dict[str, object]) -> Report:
+        present = {name: value for name, value in report.items() if value not in (None, "", [])}
+        text = json.dumps(present)
+        return Report(text.encode(), self._put(self.key, text), report["state"] != "healthy")
+
     def _remove_if_closed(self) -> None:
         if self._registration and self._farewell is not None:
-            self._registration.leave(self._farewell)
+            passed = self._probation.last_report if self._farewell == STOPPED else None
+            self._registration.leave(self._farewell, self._encode(passed) if passed else None)
 
 
 def _now_ms() -> int:

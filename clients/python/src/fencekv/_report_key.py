@@ -52,6 +52,7 @@ class ReportKey(Registration):
         on_error: Callable[[Error], object] | None,
     ) -> None:
         self._farewell = ""  # if set, the key is deleted with this reason
+        self._last: Report | None = None  # must be stored before that
         self._newest = report
         self._lease: ReportLease | None = None
         self._hedge: PatientHedge | None = None  # the latest one
@@ -84,9 +85,9 @@ class ReportKey(Registration):
             _cancel.check()
         self._waiter = None
 
-    def leave(self, farewell: str) -> None:
-        """Like close, but first delete the key with a reason, unless that is empty."""
-        self._farewell = farewell
+    def leave(self, farewell: str, last: Report | None) -> None:
+        """Like close, but first store a last report, and delete the key with a reason, if given."""
+        self._farewell, self._last = farewell, last
         self._exemptions.until = math.inf
         self._exemptions.moments = [time.monotonic()]
         self.close()
@@ -185,6 +186,9 @@ class ReportKey(Registration):
 
     def _remove(self, granted: Answer) -> None:
         self._drop_lease()
+        if self._last:
+            self._store_last(self._last)
+            granted = self._granted or granted
         # The delete needs the token below cluster level 3. From then on, the token may be stale.
         for token in (granted.json().get("token"), None) if self._farewell else ():
             headers = {"Fence-Token": token, "Change-Reason": self._farewell}
@@ -192,6 +196,13 @@ class ReportKey(Registration):
             if self._send_last(delete):
                 break
         super()._remove(granted)
+
+    def _store_last(self, report: Report) -> None:
+        is_stored = self._stored is self._newest.put and self._newest.body == report.body
+        if not is_stored:
+            self.replace(report)
+            with suppress(Failure):  # the key is removed in any case
+                self._put_key()
 
     def _send_last(self, call: Call) -> Answer | None:
         send = partial(self._caller.send_once, call, harmless=True)

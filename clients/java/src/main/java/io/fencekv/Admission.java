@@ -88,8 +88,11 @@ final class Admission {
     }
     Json answer = asker.run(call).json();
     var reached = new Position(position.storeId(), answer.number("revision"));
-    return answer.is("outdated") ? Optional.empty() : Optional.of(
-        new View(tree.after(new Event(reached, answer.objects("keys"))), answer.list("held")));
+    if (answer.is("outdated")) {
+      return Optional.empty();
+    }
+    Tree usable = tree.after(new Event(reached, answer.objects("keys")));
+    return Optional.of(new View(usable, answer.list("held"), answer.is("canary")));
   }
 
   private static Optional<View> resultOf(FutureTask<Optional<View>> done) {
@@ -103,5 +106,5 @@ final class Admission {
   }
 
   /** The keys that a consumer may use, and the revisions of the changes that they lack. */
-  record View(Tree tree, List<?> held) {}
+  record View(Tree tree, List<?> held, boolean canary) {}
 }

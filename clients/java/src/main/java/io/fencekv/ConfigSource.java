@@ -110,8 +110,9 @@ final class ConfigSource {
     }
     trouble.clear();
     var position = new Position(body.text("store"), body.number("revision"));
-    return Optional.of(new Answer(body.text("etag"), position, body.list("held"),
-        body.is("canary"), body.is("skipTrying"), document, null));
+    boolean canary = body.is("canary");
+    return Optional.of(new Answer(body.text("etag"), position, body.list("held"), canary,
+        body.is("skipTrying") && !canary, document, null));
   }
 
   /** A refusal with an ETag is about the configuration itself, such as an empty layer. */

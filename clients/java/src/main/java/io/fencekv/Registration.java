@@ -2,6 +2,7 @@ package io.fencekv;
 
 import java.security.MessageDigest;
 import java.security.NoSuchAlgorithmException;
+import java.util.Arrays;
 import java.util.HexFormat;
 import java.util.Map;
 import java.util.Optional;
@@ -40,6 +41,7 @@ public final class Registration implements AutoCloseable {
   private volatile boolean closed; // setting it allocates nothing
   private volatile Tasks tasks;
   private volatile Value wanted;
+  private volatile Supplier<Optional<String>> lastValue = Optional::empty;
   private volatile Supplier<String> farewell = () -> "";
 
   // Only the thread changes these. They are null while the key has no lease.
@@ -107,8 +109,9 @@ public final class Registration implements AutoCloseable {
     return this;
   }
 
-  /** Makes close delete the key with a reason, unless that is empty then. */
-  Registration withFarewell(Supplier<String> reason) {
+  /** Makes close store a last value, and delete the key with a reason, unless those are empty. */
+  Registration withFarewell(Supplier<Optional<String>> value, Supplier<String> reason) {
+    lastValue = value;
     farewell = reason;
     return this;
   }
@@ -307,8 +310,23 @@ public final class Registration implements AutoCloseable {
     }
   }
 
+  private void storeLast(byte[] value) {
+    if (Arrays.equals(value, stored.bytes())) {
+      return;
+    }
+    try {
+      Response granted = putWithLease(new Value(value, true));
+      if (granted != null && !granted.json().text("leaseId").isEmpty()) {
+        grant = granted.json();
+      }
+    } catch (Failure failure) {
+      // The key is removed in any case.
+    }
+  }
+
   private void release() {
     if (grant != null) {
+      lastValue.get().map(Text::utf8).ifPresent(this::storeLast);
       String reason = farewell.get();
       // The delete needs the token below cluster level 3. From then on, the token may be stale.
       if (!reason.isEmpty() && !sayFarewell(reason, grant.fields().get("token"))) {

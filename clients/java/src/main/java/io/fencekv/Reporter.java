@@ -3,6 +3,7 @@ package io.fencekv;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.locks.ReentrantLock;
 
@@ -16,9 +17,11 @@ final class Reporter {
   private final String key;
   private volatile boolean started;
   private volatile boolean lastWasHealthy; // by what the program has said
+  private volatile String passReport; // that a canary leaves at an orderly exit, or null
   private final HealthChecker checker;
 
   private final ReentrantLock lock = new ReentrantLock(); // guards the rest
+  private final Probation probation; // never begins with a health check
   private Statement said; // null before the first
   private HealthState.Phase publishedPhase;
   private String publishedWarning;
@@ -40,6 +43,7 @@ final class Reporter {
       }
     }
     this.checker = new HealthChecker(caller.platform(), tasks, health, lock);
+    this.probation = new Probation(caller.platform(), lock, this::publish);
     this.report = Map.of("name", name, "prefixes", prefixes, "stages", true,
         "startedMs", caller.platform().wall(), "running", 0, "hasCheck", checker.hasCheck());
   }
@@ -68,11 +72,12 @@ final class Reporter {
 
   /** A node needs the history to tell whether a change has caused a sickness. */
   void send(String state, Admission.View view, String reason) {
-    send(new Statement(state, view.tree().position(), view.held(), reason, checker.hasCheck()));
+    Position position = view.tree().position();
+    send(new Statement(state, position, view.held(), view.canary(), reason, checker.hasCheck()));
   }
 
   void send(String state, ConfigSource.Answer answer, String reason) {
-    send(new Statement(state, answer.position(), answer.held(), reason, true));
+    send(new Statement(state, answer.position(), answer.held(), answer.canary(), reason, true));
   }
 
   /** Waits a moment for the store unless all is well, so that a crash counts against the keys. */
@@ -83,6 +88,10 @@ final class Reporter {
       if (closed) {
         return;
       }
+      if (!next.position().storeId().equals(store)) {
+        probation.cancel();
+      }
+      probation.noteSaid(next.state(), next.canary() && !checker.hasCheck());
       said = next;
       lastWasHealthy = next.isHealthy();
       checker.noteSaid(next.state());
@@ -134,7 +143,7 @@ final class Reporter {
     boolean healthy = "healthy".equals(state);
     boolean sick = said.isHealthy() && phase == HealthState.Phase.SICK;
     long revision = said.position().revision();
-    var fields = new HashMap<String, Object>();
+    Map<String, Object> fields = new HashMap<>();
     if (said.withHistory()) {
       addHistory(fields, state);
     }
@@ -142,9 +151,13 @@ final class Reporter {
         "reason", sick ? "fails its health check: " + checker.failure() : said.reason()));
     fields.put("checkFailure", said.isHealthy() ? checker.warning() : "");
     if (healthy) {
-      fields.putAll(Map.of("running", revision, "runningHeld", said.held()));
+      fields = passFields(fields);
     }
+    passReport = isAwaited(state) ? Json.write(withFields(passFields(fields))) : null;
     Registration updated = update(fields, healthy);
+    if (healthy) {
+      probation.cancel();
+    }
     store = said.position().storeId();
     publishedPhase = phase;
     publishedWarning = checker.warning();
@@ -152,8 +165,26 @@ final class Reporter {
     return updated;
   }
 
+  /** Reports whether other instances may wait for a pass that needs no health check. */
+  private boolean isAwaited(String state) {
+    boolean isCanary = said.canary() || "trying".equals(state);
+    return isCanary && said.isHealthy() && !checker.hasCheck();
+  }
+
+  /** Returns the fields of a report as they are once the program counts as healthy. */
+  private Map<String, Object> passFields(Map<String, Object> fields) {
+    var passed = new HashMap<>(fields);
+    passed.putAll(Map.of(
+        "state", "healthy", "running", said.position().revision(), "runningHeld", said.held()));
+    passed.replace("failed", 0L);
+    return passed;
+  }
+
   /** Returns the state to report. A refusal of values wins. */
   private String combine(HealthState.Phase phase) {
+    if (said.isHealthy() && probation.lasts()) {
+      return "trying";
+    }
     if (!said.isHealthy() || phase == HealthState.Phase.WELL) {
       return said.state();
     }
@@ -178,16 +209,21 @@ final class Reporter {
     fields.put("failed", failed);
   }
 
-  private Registration update(Map<String, Object> fields, boolean healthy) {
+  private Map<String, Object> withFields(Map<String, Object> fields) {
     var next = new HashMap<>(report);
     next.putAll(fields);
     next.values().removeIf(List.of("", List.of(), false)::contains);
+    return next;
+  }
+
+  private Registration update(Map<String, Object> fields, boolean healthy) {
+    Map<String, Object> next = withFields(fields);
     if (closed || next.equals(report)) {
       return null;
     }
     if (registration == null) {
       registration = Registration.ofReport(caller, key, Json.write(next), !healthy)
-          .withFarewell(this::farewell).start(tasks);
+          .withFarewell(this::lastReport, this::farewell).start(tasks);
     } else {
       registration.replace(Json.write(next), !healthy);
     }
@@ -195,13 +231,18 @@ final class Reporter {
     return registration;
   }
 
+  /** Lets a short job pass. A shutdown hook can't tell such a job from a crash, so it doesn't. */
+  private Optional<String> lastReport() {
+    return Optional.ofNullable(passReport).filter(unused -> !Termination.mayFollowCrash());
+  }
+
   private String farewell() {
     return started || lastWasHealthy || Termination.isUnderWay() ? "the consumer has stopped" : "";
   }
 
   /** What the program says about its values. */
-  private record Statement(
-      String state, Position position, List<?> held, String reason, boolean withHistory) {
+  private record Statement(String state, Position position, List<?> held, boolean canary,
+      String reason, boolean withHistory) {
     boolean isHealthy() {
       return "healthy".equals(state);
     }

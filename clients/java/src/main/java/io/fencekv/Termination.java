@@ -24,6 +24,16 @@ final class Termination {
         has(stack, "java.lang.Terminator") && has(stack, "java.lang.ApplicationShutdownHooks"));
   }
 
+  /** Reports whether the JVM ends without a signal. Nothing tells its hooks the exit code. */
+  static boolean mayFollowCrash() {
+    try {
+      Runtime.getRuntime().removeShutdownHook(Thread.currentThread());
+      return false;
+    } catch (IllegalStateException e) {
+      return !isUnderWay();
+    }
+  }
+
   void register() {
     try {
       Runtime.getRuntime().addShutdownHook(hook);
