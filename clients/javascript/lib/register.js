@@ -141,8 +141,8 @@ export class Registration {
     const sendLast = (request) => this.#send(request, this.#givenUp, "end").catch(() => {});
     if (this.#lacks(this.#lastPut)) {
       const answer = await sendLast({ ...this.#lastPut, requestId: randomId() });
-      const { leaseId, token } = answer ? jsonOf(answer) : {};
-      if (leaseId) [this.#leaseId, this.#token] = [leaseId, token];
+      const granted = answer && jsonOf(answer);
+      if (granted?.leaseId) [this.#leaseId, this.#token] = [granted.leaseId, granted.token];
     }
     for (const request of this.#deleteRequests(this.#farewell)) {
       if (await sendLast({ ...request, requestId: randomId() })) break;
