@@ -667,6 +667,8 @@ export interface TreeChange {
   /** Somebody who has signed in. The author is then their role. */
   person?: { id: string; name: string };
   reason?: string;
+  /** It was written with `now`. */
+  now?: boolean;
   /** It has returned a tree to an earlier revision. */
   rollback?: boolean;
   /** Keys may be missing, and an "update" may have been an "add". */

@@ -10,7 +10,8 @@ from unittest import mock
 
 import fencekv
 from fencekv import Check, Delete, Put
-from support import PATIENCE, Story, cli, fault, in_thread, outage, problem, start_cluster, wait_for
+from support import PATIENCE, Story, cli, fault, http, in_thread, outage, problem
+from support import start_cluster, wait_for
 
 WATCH = "GET /v1/watch"
 
@@ -39,6 +40,19 @@ class Keys(Story):
         self.assertEqual((policy.retention, policy.max_keys, policy.keys), (3600, 2, 1))
         self.kv.erase(a)
         self.assertRaises(fencekv.CompactedError, self.kv.diff, tree, good)
+
+    def test_now(self):
+        """A kill switch must be stored as urgent, and no other write may be."""
+        tree = self.key + "/"
+        self.kv.put(tree + "a", "1", now=False)
+        self.kv.put(tree + "a", "2", now=True)
+        self.kv.txn(tree, [Put(tree + "b", "1")], now=True)
+        self.kv.delete(tree + "b", now=True)
+        with self.kv.lock(tree) as lease:
+            lease.rollback(tree, now=True)
+        self.kv.put_with_ttl(tree + "c", "1", 3600, now=True)
+        history = http(f"{self.cluster.endpoints[0]}/v1/history?leased=true&prefix={tree}")
+        self.assertEqual([c.get("now") for c in history["changes"]], [True] * 5 + [None])
 
     def test_writes(self):
         """Go: TestWrites. Each way to read must give the same entry."""

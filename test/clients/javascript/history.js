@@ -19,6 +19,24 @@ export default {
     await fails(kv.get(`${prefix}a`, { version: 1 }), "FencekvError compacted not_applied");
   },
 
+  async "only a write with now is stored as urgent"() {
+    const { kv, key } = await setUp({ timeoutMs: 45_000 });
+    const [prefix, now] = [`${key}/`, true];
+    await kv.put(`${prefix}a`, "1", { now: false });
+    await kv.put(`${prefix}a`, "2", { now });
+    await kv.withLock(prefix, (lock) =>
+      lock.txn([{ op: "put", key: `${prefix}b`, value: "1" }], { now }));
+    await kv.withLock(prefix, async (lock) => {
+      await lock.delete(`${prefix}b`, { now });
+      await kv.rollback(prefix, { tokens: [lock.token] }, { now });
+    });
+    await kv.putWithTtl(`${prefix}c`, "1", { ttlMs: 3_600_000, now });
+    const { changes } = await kv.changes({ prefix, leased: true });
+    assert.deepEqual(changes.map((change) => change.now), [now, now, now, now, now, undefined]);
+    const misplaced = /** @type {any} */ ({ now });
+    await fails(kv.erase(`${prefix}a`, misplaced), "FencekvError invalid_request not_applied");
+  },
+
   async "a prefix in the place of the options is explained"() {
     const { kv } = await setUp();
     const prefix = /** @type {any} */ ("app/");

@@ -36,6 +36,17 @@ class KeysTest extends Story {
   }
 
   @Test
+  void onlyWritesWithNowAreUrgent() {
+    kv.put(key, "1");
+    kv.put(key, "2", WriteOption.now());
+    kv.txn(prefix, List.of(Op.put(key, "3")), WriteOption.now());
+    kv.delete(key, WriteOption.now());
+    Json history = kv.caller().run(new Call("GET", "history", "").query("prefix", prefix)).json();
+    assertEquals(List.of(true, true, true, false),
+        history.objects("changes").stream().map(change -> change.is("now")).toList());
+  }
+
+  @Test
   void wrongRevisionOrTokenIsNeverDropped() {
     long revision = kv.put(key, "old").revision();
     List<Op> put = List.of(Op.put(key, "new"));
