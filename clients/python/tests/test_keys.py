@@ -50,9 +50,10 @@ class Keys(Story):
         self.kv.delete(tree + "b", now=True)
         with self.kv.lock(tree) as lease:
             lease.rollback(tree, now=True)
-        self.kv.put_with_ttl(tree + "c", "1", 3600, now=True)
-        history = http(f"{self.cluster.endpoints[0]}/v1/history?leased=true&prefix={tree}")
-        self.assertEqual([c.get("now") for c in history["changes"]], [True] * 5 + [None])
+        refused = self.raises(fencekv.Error, self.kv.put_with_ttl, tree + "a", "3", 60, now=True)
+        self.assertIn("Change-Now", str(refused))  # it would replace a lasting value
+        history = http(f"{self.cluster.endpoints[0]}/v1/history?prefix={tree}")
+        self.assertEqual([c.get("now") for c in history["changes"]], [True] * 4 + [None])
 
     def test_writes(self):
         """Go: TestWrites. Each way to read must give the same entry."""

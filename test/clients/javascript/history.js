@@ -30,9 +30,11 @@ export default {
       await lock.delete(`${prefix}b`, { now });
       await kv.rollback(prefix, { tokens: [lock.token] }, { now });
     });
-    await kv.putWithTtl(`${prefix}c`, "1", { ttlMs: 3_600_000, now });
-    const { changes } = await kv.changes({ prefix, leased: true });
-    assert.deepEqual(changes.map((change) => change.now), [now, now, now, now, now, undefined]);
+    const overLasting = kv.putWithTtl(`${prefix}a`, "3", { ttlMs: 60_000, now });
+    const refused = await fails(overLasting, "FencekvError invalid_request not_applied");
+    assert.match(refused.message, /Change-Now/);
+    const { changes } = await kv.changes({ prefix });
+    assert.deepEqual(changes.map((change) => change.now), [now, now, now, now, undefined]);
     const misplaced = /** @type {any} */ ({ now });
     await fails(kv.erase(`${prefix}a`, misplaced), "FencekvError invalid_request not_applied");
   },
