@@ -270,6 +270,12 @@ func (n *Node) WatchListed(ctx context.Context, prefix string, after uint64) (*w
 	return n.store.Changes.WatchListed(ctx, prefix, after)
 }
 
+// Recent returns the changes of all keys after a revision and up to another, which this node must have reached. It
+// returns false if they are no longer among the recent ones.
+func (n *Node) Recent(after, upTo uint64) ([]*watch.Event, bool) {
+	return n.store.Changes.Recent(after, upTo)
+}
+
 // Restore replaces the contents of the store with the image in r, on all nodes at once. It changes
 // nothing before it has read and verified the whole image. It continues when the leader changes, as
 // long as ctx allows. The error is an *fsm.InvalidError, an *Error, or one that r returned.

@@ -36,6 +36,7 @@ type Node interface {
 	HasSchema(key string) bool
 	Watch(ctx context.Context, prefix string, after uint64) (*watch.Watcher, error)
 	WatchListed(ctx context.Context, prefix string, after uint64) (*watch.Watcher, error)
+	Recent(after, upTo uint64) ([]*watch.Event, bool)
 	Settings() fsm.Settings
 	RequestWindow() time.Duration
 	IsLeader() bool

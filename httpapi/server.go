@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"sync"
 	"time"
 
 	"github.com/gorilla/mux"
@@ -24,6 +25,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/locks"
 	"github.com/fencekv/fencekv/httpapi/internal/login"
 	"github.com/fencekv/fencekv/httpapi/internal/metrics"
+	"github.com/fencekv/fencekv/httpapi/internal/releases"
 	"github.com/fencekv/fencekv/httpapi/internal/store"
 	"github.com/fencekv/fencekv/httpapi/internal/unattended"
 	"github.com/fencekv/fencekv/httpapi/internal/unseen"
@@ -55,6 +57,7 @@ type Handler struct {
 	unseen    *unseen.Memory
 	locks     *locks.Handlers
 	rollouts  *unattended.Leader
+	releases  *releases.Leader
 
 	draining context.Context // ends with Drain
 	drain    context.CancelFunc
@@ -127,7 +130,12 @@ func (h *Handler) newGroups(cfg *Config) groups {
 	})
 	logins := login.New(h.node, h.access.Newest.Read, h.log, troubles)
 	h.metrics.Registry.MustRegister(logins.Metrics()...)
-	watches := &keys.Watches{Node: h.node, Access: h.access, States: h.states, Gate: h.gate, Metrics: h.metrics, Draining: h.draining}
+	h.releases = &releases.Leader{
+		Node: h.node, Index: releases.NewIndex(h.node, h.schemas), Now: h.access.Clock.Now, Troubles: troubles, Log: cfg.Logger.Named("canaries"),
+	}
+	watches := &keys.Watches{
+		Node: h.node, Access: h.access, States: h.states, Gate: h.gate, Metrics: h.metrics, Canaries: h.releases.Index, Draining: h.draining,
+	}
 	return groups{
 		&keys.Handlers{
 			Node: h.node, Access: h.access, States: h.states, Submitter: h.submitter, Answers: h.answers, Schemas: h.schemas,
@@ -182,9 +190,14 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.serve(w, &c, e)
 }
 
-// ContinueRollouts finishes or undoes the rollouts of apply --unattended whose pipeline is gone, whenever the node
-// leads. It returns after Drain. Call it at most once.
-func (h *Handler) ContinueRollouts() { h.rollouts.Run(h.draining) }
+// Lead does the leader's work on configuration whenever the node leads. It keeps the records of canaries, and finishes or
+// undoes the rollouts of apply --unattended whose pipeline is gone. It returns after Drain. Call it at most once.
+func (h *Handler) Lead() {
+	var work sync.WaitGroup
+	work.Go(func() { h.releases.Run(h.draining) })
+	work.Go(func() { h.rollouts.Run(h.draining) })
+	work.Wait()
+}
 
 // Drain ends all watches, long polls and waits for locks, also new ones. It sends all delayed refusals, and
 // links accept no more calls. Call it before the server shuts down, because the server waits for its requests.

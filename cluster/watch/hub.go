@@ -54,10 +54,12 @@ func NewHub(c Config) *Hub {
 	if c.MaxBytes == 0 {
 		c.MaxBytes = 64 << 20
 	}
-	return &Hub{
+	h := &Hub{
 		state: c.State, recent: recentEvents{maxEvents: c.MaxEvents, maxBytes: c.MaxBytes},
 		byPrefix: make(map[string]*audience), historyReads: make(chan struct{}, maxHistoryReads),
 	}
+	h.recent.grown.L = &h.recent.mu
+	return h
 }
 
 // Publish adds events in order of revision. revision is the store's revision after them. It does
@@ -68,6 +70,10 @@ func (h *Hub) Publish(events []*Event, revision uint64) {
 	h.recent.mu.Unlock()
 	h.startDelivery()
 }
+
+// Recent returns the events after a revision and up to another, which the store must have reached. It returns false if
+// the hub no longer has them all. Unlike Watch, it never reads the state.
+func (h *Hub) Recent(after, upTo uint64) ([]*Event, bool) { return h.recent.between(after, upTo) }
 
 // Reset ends all watches with reason, because the store came to revision without events.
 func (h *Hub) Reset(revision uint64, reason error) {

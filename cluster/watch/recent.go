@@ -17,6 +17,8 @@ type recentEvents struct {
 	newest uint64 // revision of the store
 	reset  error  // reason of a reset that the watchers have yet to hear of; nil if there was none
 
+	grown sync.Cond // with mu, when newest has changed
+
 	maxEvents int
 	maxBytes  int64
 }
@@ -37,6 +39,7 @@ func (r *recentEvents) add(events []*Event, revision uint64) {
 	}
 	r.events = r.events[dropped:]
 	r.newest = revision
+	r.grown.Broadcast()
 }
 
 // restart drops all events, because the store came to revision without them.
@@ -44,6 +47,7 @@ func (r *recentEvents) restart(revision uint64, reason error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.events, r.bytes, r.start, r.newest, r.reset = nil, 0, revision, revision, reason
+	r.grown.Broadcast()
 }
 
 // erase does what Hub.Erase promises.
@@ -65,8 +69,26 @@ func (r *recentEvents) erase(key string, before uint64) {
 
 // after returns the events after revision. Callers hold mu.
 func (r *recentEvents) after(revision uint64) []*Event {
-	i, _ := slices.BinarySearchFunc(r.events, revision+1, func(e *Event, want uint64) int {
+	return slices.Clone(r.events[r.countUpTo(revision):])
+}
+
+// between does what Hub.Recent promises. It waits for the moment by which a state is visible before its events.
+func (r *recentEvents) between(after, upTo uint64) ([]*Event, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for r.newest < upTo {
+		r.grown.Wait()
+	}
+	if after < r.start {
+		return nil, false
+	}
+	return slices.Clone(r.events[r.countUpTo(after):r.countUpTo(upTo)]), true
+}
+
+// countUpTo returns how many events are not newer than revision. Callers hold mu.
+func (r *recentEvents) countUpTo(revision uint64) int {
+	n, _ := slices.BinarySearchFunc(r.events, revision+1, func(e *Event, want uint64) int {
 		return cmp.Compare(e.Revision, want)
 	})
-	return slices.Clone(r.events[i:])
+	return n
 }

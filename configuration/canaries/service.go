@@ -1,11 +1,14 @@
-// Package canaries decides which consumers may use a write that no rollout watches. Those with a health check keep
-// their values until one of their service, the canary, is healthy with the newest keys.
+// Package canaries decides which consumers may use a write that no rollout watches. All instances of a service get its
+// released values. One of them, the canary, tries newer writes, and releases them by passing.
 //
-// The decision is a function of the store and the time. Nothing is written, so all nodes agree on those who report.
-// DESIGN.md has the rules.
+// The leader decides, and stores the result in a record for each service (Keeper). Every node looks up there what a
+// consumer gets (Index.Verdict). DESIGN.md has the rules and their reasons.
 package canaries
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -23,14 +26,18 @@ type Service struct {
 	layers string
 }
 
+func newService(sender string, layers []string) Service {
+	return Service{sender, strings.Join(layers, wire.LayerSeparator)}
+}
+
 // ServiceOf returns the service of a caller that follows some layers, and reports at a key. It returns false if the
-// caller takes no part, which is a cheap question. One that has yet to report may take part.
+// caller takes no part. One that has yet to report may take part.
 func ServiceOf(s *fsm.State, who fsm.Who, layers []string, key string) (Service, bool) {
-	service := Service{layers: strings.Join(layers, wire.LayerSeparator)}
+	service := newService("", layers)
 	if !strings.HasPrefix(key, service.reports()) {
 		return Service{}, false
 	}
-	if r, runs := readRunning(s, key); runs {
+	if r, ok := rollouts.ReadReport(s, s.Entry(key)); ok && !r.Entry.Now.Deleted {
 		service.sender = r.Value.Sender()
 		return service, takesPart(r) && slices.Equal(r.Prefixes, layers)
 	}
@@ -42,54 +49,30 @@ func ServiceOf(s *fsm.State, who fsm.Who, layers []string, key string) (Service,
 // Layers returns the prefixes that it follows.
 func (v Service) Layers() []string { return strings.Split(v.layers, wire.LayerSeparator) }
 
-// DependsOn returns the prefixes under which a write can change the decision.
-func (v Service) DependsOn() (prefixes []string) {
-	for _, layer := range v.Layers() {
-		prefixes = append(prefixes, layer, wire.RolloutPrefix+layer)
-		for folder := range rollouts.FoldersOf(layer) {
-			if folder != layer {
-				prefixes = append(prefixes, rollouts.RecordKey(folder), AcceptedKey(folder))
-			}
-		}
-	}
-	return sortedSet(prefixes)
-}
-
-// MayOutdate reports whether a change of a key may raise the Stamp.
-func (v Service) MayOutdate(change fsm.Change) bool {
-	if change.Value.Leased {
-		return !change.Value.NoPast && v.follows(change.Key)
-	}
-	return strings.HasPrefix(change.Key, wire.RolloutPrefix) || v.follows(change.Key)
-}
-
-func (v Service) follows(key string) bool {
-	for layer := range strings.SplitSeq(v.layers, wire.LayerSeparator) {
-		if strings.HasPrefix(key, layer) {
-			return true
-		}
-	}
-	return false
+// home returns where its reports and its record are.
+func (v Service) home() string {
+	return wire.RolloutPrefix + v.layers[strings.LastIndex(v.layers, wire.LayerSeparator)+1:]
 }
 
 // reports returns the prefix of its reports.
-func (v Service) reports() string {
-	return wire.RolloutPrefix + v.layers[strings.LastIndex(v.layers, wire.LayerSeparator)+1:] + wire.ConsumerInfix
+func (v Service) reports() string { return v.home() + wire.ConsumerInfix }
+
+// siblings returns the prefix of the records with the same principal and last layer.
+func (v Service) siblings() string { return v.home() + wire.CanaryRecordInfix + digits(v.sender)[:8] }
+
+// RecordKey returns the key of its record. That ends in digits like the name of a turn, so the service's own principal
+// may write it below level 8.
+func (v Service) RecordKey() string { return v.siblings() + digits(v.sender+"\x00"+v.layers) }
+
+func digits(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return fmt.Sprintf("%016d", binary.BigEndian.Uint64(sum[:])%1e16)
 }
 
 // AcceptedKey returns the key that says up to which revision the writes under a prefix need no canary.
 func AcceptedKey(prefix string) string { return wire.RolloutPrefix + prefix + wire.AcceptedSuffix }
 
-// takesPart is false without a check, and for a consumer that doesn't ask what it may use.
+// takesPart is false for a consumer that doesn't ask what it may use.
 func takesPart(r rollouts.Report) bool {
-	return r.HasCheck && r.Stages && len(r.Prefixes) > 0 && len(r.Prefixes) <= maxLayers
-}
-
-// hasKeys is false for a process that reports before it has read any. It has nothing to keep, so it counts like one
-// without a report.
-func hasKeys(r rollouts.Report) bool { return r.Revision != 0 }
-
-func readRunning(s *fsm.State, key string) (rollouts.Report, bool) {
-	r, ok := rollouts.ReadReport(s, s.Entry(key))
-	return r, ok && !r.Entry.Now.Deleted
+	return r.Stages && len(r.Prefixes) > 0 && len(r.Prefixes) <= maxLayers
 }

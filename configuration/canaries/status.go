@@ -2,7 +2,7 @@ package canaries
 
 import (
 	"cmp"
-	"maps"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -12,133 +12,219 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// maxListed limits the canaries of one prefix.
-const maxListed = 10
+const (
+	maxListed     = 10 // canaries of one prefix
+	maxListedKeys = 20 // of one canary
+)
 
-// fails reports whether anything speaks against the keys that it has.
-func (m *member) fails() bool {
-	return m.State != wire.ConsumerHealthy && (m.State == wire.ConsumerRefused || m.CheckFailure != "" || m.Failed != 0)
+// List returns the canaries of the services that follow keys under a prefix, the worst first.
+func List(s *fsm.State, prefix string, now time.Time, mayRead func(key string) bool) []wire.Canary {
+	return newLister(s, now, mayRead).list(prefix)
 }
 
-// describe returns a member as the canary in some state.
-func describe(m *member, state string, waiting []*member) *canary {
-	c := &canary{Canary: wire.Canary{Name: m.Name, State: state, Waiting: int64(len(waiting))}, key: m.Entry.Key}
-	for _, other := range waiting {
-		if g := other.present; g.untried > c.Revision {
-			c.Prefix, c.Revision = g.layer[:strings.LastIndex(g.layer, "/")+1], g.untried
-		}
-		c.Restored = c.Restored || other.present.byRestore
-	}
-	const sickness = "fails its health check"
-	switch {
-	case state == wire.ConsumerWaiting:
-	case state == wire.ConsumerLost:
-		c.Failure, c.detail = "has ended before it was healthy", cmp.Or(m.Reason, m.CheckFailure)
-	case m.Sick:
-		c.Failure, c.detail = sickness, strings.TrimPrefix(m.Reason, sickness+": ")
-	case state == wire.ConsumerRefused:
-		c.Failure, c.detail = "refuses the keys", m.Reason
-	case m.CheckFailure != "":
-		c.State, c.Failure, c.detail = wire.ConsumerTrying, "has not passed its health check yet", m.CheckFailure
-	default:
-		c.State = wire.ConsumerTrying
-	}
-	c.Failing = c.Failure != "" || m.fails()
-	return c
-}
-
-// AddToStatus names the canaries for which the consumers of a status wait. homes returns where those may report.
-func AddToStatus(s *fsm.State, status *wire.RolloutStatus, homes func(*fsm.State) []string, now time.Time, mayRead func(key string) bool) {
-	if !mayWait(status.Counts) {
+// AddToStatus names the canaries of the services that follow the prefix of a status. One that has failed for certain
+// makes the status refused, also if its process has ended.
+func AddToStatus(s *fsm.State, status *wire.RolloutStatus, now time.Time, mayRead func(key string) bool) {
+	status.Canaries = List(s, status.Prefix, now, mayRead)
+	// Pipelines judge their change by the state, and a write that waits is not to its blame.
+	if !slices.ContainsFunc(status.Canaries, isRefused) || status.Rollout != nil && rollouts.IsUnfinished(status.Rollout.Phase) {
 		return
 	}
-	services := map[Service]bool{}
-	for _, home := range homes(s) {
-		findServices(s, wire.RolloutPrefix+home+wire.ConsumerInfix, services)
+	if status.State = wire.RolloutRefused; status.Change != nil {
+		status.Change.State = wire.RolloutRefused
 	}
-	status.Canaries = newLister(s, services, now, mayRead).list(status.Prefix)
 }
 
 // AddToTrees is AddToStatus for the result of rollouts.Trees.
 func AddToTrees(s *fsm.State, trees []wire.FollowedTree, now time.Time, mayRead func(key string) bool) {
-	var l *lister
-	for i, t := range trees {
-		if !mayWait(t.Counts) {
+	l := newLister(s, now, mayRead)
+	for i := range trees {
+		t := &trees[i]
+		t.Canaries = l.list(t.Prefix)
+		if !slices.ContainsFunc(t.Canaries, isRefused) || t.State == wire.RolloutStuck {
 			continue
 		}
-		if l == nil {
-			services := map[Service]bool{}
-			findServices(s, wire.RolloutPrefix, services)
-			l = newLister(s, services, now, mayRead)
-		}
-		trees[i].Canaries = l.list(t.Prefix)
-	}
-}
-
-// mayWait includes those who refuse, because consumers refuse the empty store in which a backup is then restored.
-func mayWait(c wire.ConsumerCounts) bool { return c.Waiting+c.Refused > 0 }
-
-func findServices(s *fsm.State, under string, found map[Service]bool) {
-	for e := range s.Entries(under, "") {
-		if e.Now.Deleted {
-			continue
-		}
-		if r, ok := rollouts.ReadReport(s, e); ok && takesPart(r) {
-			found[Service{r.Value.Sender(), strings.Join(r.Prefixes, wire.LayerSeparator)}] = true
+		if t.State = wire.RolloutRefused; t.Change != nil {
+			t.Change.State = wire.RolloutRefused
 		}
 	}
 }
 
-// lister decides each service at most once.
+func isRefused(c wire.Canary) bool {
+	return c.State == wire.ConsumerRefused || c.State == wire.ConsumerLost
+}
+
+// lister describes each service at most once.
 type lister struct {
-	s         *fsm.State
-	now       time.Time
-	mayRead   func(key string) bool
-	decisions map[Service]*Decision
-	services  []Service
+	s       *fsm.State
+	mayRead func(key string) bool
+	index   Index
+	roster  roster
+
+	records   []*record // with a trial
+	described map[*record][]wire.Canary
+	homes     map[string]bool // that the roster has read
 }
 
-func newLister(s *fsm.State, services map[Service]bool, now time.Time, mayRead func(key string) bool) *lister {
-	return &lister{s, now, mayRead, map[Service]*Decision{}, slices.Collect(maps.Keys(services))}
-}
-
-func (l *lister) list(prefix string) (all []wire.Canary) {
-	for _, service := range l.services {
-		if !service.counts(l.s, prefix) {
+func newLister(s *fsm.State, now time.Time, mayRead func(key string) bool) *lister {
+	l := &lister{s: s, mayRead: mayRead, described: map[*record][]wire.Canary{}, homes: map[string]bool{}}
+	l.roster = roster{keepsEnded: true, services: map[Service]*team{}, byKey: map[string]Service{}}
+	for e := range records(s) {
+		if !mayHaveTrial(e.Now) {
 			continue
 		}
-		if l.decisions[service] == nil {
-			l.decisions[service] = Decide(l.s, service, l.now)
+		// Nobody needs to hear of a service that was shut down.
+		if r := readRecord(s, e); r != nil && (r.IdleMs == 0 || now.Sub(time.UnixMilli(r.IdleMs)) < keepIdleFor) {
+			l.records = append(l.records, r)
 		}
-		for _, c := range l.decisions[service].cohorts {
-			if c.canary != nil && c.canary.Waiting > 0 {
-				all = append(all, c.canary.shownTo(l.mayRead))
+	}
+	return l
+}
+
+// records yields the keys that may be records, and skips each folder of reports in one step.
+func records(s *fsm.State) iter.Seq[*fsm.Entry] {
+	return func(yield func(*fsm.Entry) bool) {
+		for after, more := "", true; more; {
+			more = false
+			for e := range s.ScanEntries(wire.RolloutPrefix, after) {
+				if folder, _, isReport := strings.Cut(e.Key, wire.ConsumerInfix); isReport {
+					after, more = folder+wire.ConsumerInfix+"\xff", true // no key has that byte
+					break
+				}
+				if fsm.IsCanaryRecord(e.Key) && !yield(e) {
+					return
+				}
 			}
 		}
 	}
+}
+
+func (l *lister) list(prefix string) (all []wire.Canary) {
+	for _, r := range l.records {
+		if !r.follows(l.s, prefix) {
+			continue
+		}
+		if _, isKnown := l.described[r]; !isKnown {
+			l.described[r] = l.describe(r)
+		}
+		all = append(all, l.described[r]...)
+	}
 	slices.SortFunc(all, func(a, b wire.Canary) int {
-		return cmp.Or(compareBools(b.Failing, a.Failing), strings.Compare(a.Name, b.Name), cmp.Compare(a.Waiting, b.Waiting))
+		return cmp.Or(
+			compareBools(isRefused(b), isRefused(a)), compareBools(b.Failing, a.Failing), compareBools(a.Second, b.Second),
+			strings.Compare(a.Name, b.Name), cmp.Compare(a.Waiting, b.Waiting),
+		)
 	})
 	return all[:min(len(all), maxListed)]
 }
 
-// counts reports whether the service follows keys under a prefix. A report can name any layer, so its principal must
+// follows reports whether the service follows keys under a prefix. A report can name any layer, so its principal must
 // be allowed to read that.
-func (v Service) counts(s *fsm.State, prefix string) bool {
-	return slices.ContainsFunc(v.Layers(), func(layer string) bool {
+func (r *record) follows(s *fsm.State, prefix string) bool {
+	return slices.ContainsFunc(r.Layers, func(layer string) bool {
 		overlaps := strings.HasPrefix(layer, prefix) || strings.HasPrefix(prefix, layer)
-		return overlaps && rollouts.MayFollow(s, v.sender, layer)
+		return overlaps && rollouts.MayFollow(s, r.Sender, layer)
 	})
 }
 
-func (c *canary) shownTo(mayRead func(key string) bool) wire.Canary {
-	shown := c.Canary
-	if c.detail != "" && mayRead(c.key) {
-		shown.Failure += ": " + c.detail
+func (l *lister) describe(r *record) (all []wire.Canary) {
+	service, roster := r.service(), &l.roster
+	if !l.homes[service.home()] {
+		l.homes[service.home()] = true
+		roster.read(l.s, service.reports())
 	}
-	shown.Failing = shown.Failure != "" // an earlier failure says nothing about these keys
-	if !mayRead(c.Prefix) {
-		shown.Prefix, shown.Revision = "", 0
+	n := &round{backlog: l.index.readBacklog(l.s, r), index: &l.index, s: l.s, members: roster.take(service)}
+	n.endTrials() // the record may be a moment behind
+	for place := range n.Trials {
+		t := &n.Trials[place]
+		c := l.describeCanary(n, t)
+		c.Second, c.Restored = place > 0, n.awaitsRestore()
+		l.addKeys(&c, n, t)
+		for _, m := range n.members {
+			if !m.hasEnded && n.trialOf(m.id) == nil {
+				c.Waiting++
+			}
+		}
+		all = append(all, c)
 	}
-	return shown
+	return all
+}
+
+// describeCanary says how the canary of a trial is doing.
+func (l *lister) describeCanary(n *round, t *trial) wire.Canary {
+	c := wire.Canary{Name: "an earlier instance", State: wire.ConsumerTrying, Failing: t.Failure != nil}
+	m, writes, detail := n.canaryOf(t), n.unreleased(n.s, t.Values), ""
+	if m != nil {
+		c.Name = m.Name
+	}
+	hasBegun := m != nil && slices.ContainsFunc(writes, m.has)
+	const sickness = "fails its health check"
+	switch {
+	case m == nil || m.hasEnded:
+		if t.Failure == nil || !t.Failure.IsCertain { // the place is about to pass on
+			c.State = wire.ConsumerWaiting
+		} else if c.State, c.Failure = wire.ConsumerLost, "has ended before it was healthy"; m != nil {
+			detail = cmp.Or(m.Reason, m.CheckFailure)
+		}
+	case t.Rests:
+		c.Failure, detail = "has refused the keys", lastRefusal(n.s, n.service().reports()+m.id)
+	case hasBegun && m.Sick:
+		c.Failure, detail = sickness, strings.TrimPrefix(m.Reason, sickness+": ")
+	case hasBegun && m.refusesValues():
+		c.Failure, detail = "refuses the keys", m.Reason
+	case hasBegun && m.fails():
+		c.Failure, detail = "has not passed its health check yet", m.CheckFailure
+	case !hasBegun && t.Failure == nil:
+		c.State = wire.ConsumerWaiting
+	}
+	if c.Failing && c.Failure == "" {
+		c.Failure = "has yet to pass with keys that have failed before"
+	}
+	isCertain := t.Failure != nil && t.Failure.IsCertain || hasBegun && m.State == wire.ConsumerRefused
+	if c.Failing = c.Failure != ""; isCertain && c.State != wire.ConsumerLost {
+		c.State = wire.ConsumerRefused
+	}
+	if detail != "" && l.mayRead(n.service().reports()+t.Report) {
+		c.Failure += ": " + detail
+	}
+	return c
+}
+
+// lastRefusal returns the reason of the newest refusal that the history of a report still has.
+func lastRefusal(s *fsm.State, key string) string {
+	r, _ := rollouts.ReadReport(s, s.Entry(key))
+	return cmp.Or(r.Reason, r.LastRefusal())
+}
+
+// addKeys names what the others wait for.
+func (l *lister) addKeys(c *wire.Canary, n *round, t *trial) {
+	values := t.Values.without(n.shelved)
+	if t.Failure != nil {
+		values = t.failedValues().without(n.shelved)
+	}
+	layer, revision := n.Layers[len(n.Layers)-1], n.restore
+	_, gone := n.changesFor(n.s, n.released)
+	for _, k := range n.keys {
+		writes := slices.Clone(k.after(n.released))
+		isGone := slices.Contains(gone, k.key)
+		if !slices.ContainsFunc(writes, values.has) && !(isGone && t.Failure.suspects(k.key)) || len(writes) == 0 {
+			continue
+		}
+		if writes[0] > revision {
+			layer, revision = k.layer, writes[0]
+		}
+		if len(c.Keys) == maxListedKeys || !l.mayRead(k.key) {
+			c.MoreKeys++
+			continue
+		}
+		slices.Reverse(writes)
+		key := wire.CanaryKey{Key: k.key, Writes: writes, Gone: isGone}
+		if old, _ := n.released.union(upTo(n.restore)).valueOf(n.s, n.s.Entry(k.key)); old != nil && !old.Deleted {
+			key.Released = old.Version
+		}
+		c.Keys = append(c.Keys, key)
+	}
+	if prefix := layer[:strings.LastIndex(layer, "/")+1]; l.mayRead(prefix) {
+		c.Prefix, c.Revision = prefix, revision
+	}
 }

@@ -1,196 +1,321 @@
 package canaries
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/fencekv/fencekv/configuration/history"
-	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/fsm"
 )
 
-// maxHeld limits the writes that a response and a report name one by one. Rollouts read no more.
-const maxHeld = 64
+const (
+	// maxHeld limits the writes that a response and a report name one by one. Rollouts read no more.
+	maxHeld = 64
+	// maxHolds limits the memory for one service. A fleet shares a few versions.
+	maxHolds = 16
+)
 
 // Life says what a request shows about a caller that has no report.
 type Life int
 
 // The lives.
 const (
-	MayRun Life = iota
-	Starts
+	Starts Life = iota
 	Runs
 )
 
+// Caller is a consumer that asks what it may use.
+type Caller struct {
+	Who  fsm.Who
+	Key  string // of its report
+	Life Life
+	Now  time.Time
+
+	LeaderKeepsRecords bool // is false while a node of release 0.12.0 leads
+}
+
 // Verdict says what one consumer may use. With the zero value, only stages hold anything back.
 type Verdict struct {
-	// Waits says that it gets no newer values. Hold has those that it keeps, or starts with.
-	Waits bool
-	Hold  *Hold // nil if it gets all that stages admit it to
+	Hold *Hold // nil if it gets all that stages admit it to
 
-	// Undoes says that it waits, but must give up the change of a rollout.
-	Undoes bool
+	IsCanary   bool // others wait for it
+	IsUnproven bool // it gets values that are not released, so it must not cache them
 
-	IsChosen   bool // it may begin as the canary, and others wait for that
-	IsUnproven bool // it gets values with which nobody has passed yet, so it must not cache them
+	// Unless Watch is empty, the verdict may change with a write of that key, and not only with one of the layers.
+	Watch string
+	Until time.Time // when time alone may change it; zero if it can't
 
-	Until time.Time // when it stops waiting for its report; zero if it doesn't
-
-	target *target // if it must get no keys in between
+	index  *Index
+	layers []string
 }
 
-// Hold has the writes that a consumer doesn't get. It includes those that stages hold back.
+// Verdict looks up what a caller of a service gets.
+func (x *Index) Verdict(s *fsm.State, service Service, c Caller) Verdict {
+	l := x.lookupOf(s, service)
+	r, v := l.read(s), Verdict{index: x}
+	mayStandStill := s.Level() < fsm.Level8 && (!c.LeaderKeepsRecords || s.NeedsToken(l.key) || !s.Allows(c.Who, fsm.RightWrite, l.key))
+	if r != nil && !mayStandStill {
+		v.layers = r.Layers
+		return x.holdsOf(s, l, r).verdictFor(s, v, l.key, c, nil)
+	}
+	v.layers = service.Layers()
+	own, _, _ := readMember(s, s.Entry(c.Key))
+	if hasOldValues(s, c, own) && isNewlyRestored(s, c.Now) {
+		if until := x.arrivals.waitsUntil(restoreOf(s), c.Key, c.Now); c.Now.Before(until) {
+			return Verdict{Hold: &Hold{gone: &GoneError{IsBrief: true}}, Watch: l.key, Until: until}
+		}
+	}
+	if r = x.standInOf(s, l, service, c, own); r == nil {
+		return v
+	}
+	if v = x.holdsOf(s, l, r).verdictFor(s, v, l.key, c, own); v.Watch != "" {
+		v.Until = c.Now.Add(standInFor)
+	}
+	return v
+}
+
+// hasOldValues reports whether a caller may run with values from before the last restore. own may be nil.
+func hasOldValues(s *fsm.State, c Caller, own *member) bool {
+	if own == nil {
+		return c.Life == Runs
+	}
+	return own.Revision < restoreOf(s)
+}
+
+// holds has the answers for the consumers of one service, as long as its backlog stays the same.
+type holds struct {
+	*backlog
+
+	mu      sync.Mutex // guards the fields below
+	known   map[string]*Hold
+	forIdle version
+}
+
+// verdictFor completes v. h is nil if nothing waits. own is the caller's report, or nil if that is yet to be read.
+func (h *holds) verdictFor(s *fsm.State, v Verdict, recordKey string, c Caller, own *member) Verdict {
+	if h == nil {
+		return v
+	}
+	report := s.Entry(c.Key)
+	if own == nil {
+		own, _, _ = readMember(s, report)
+	}
+	gets := h.released
+	t := h.trialOf(strings.TrimPrefix(c.Key, h.service().reports()))
+	isPinned := false
+	switch {
+	case own == nil && c.Life == Starts && h.awaitsRestore(): // the store has no others that are known to work
+		gets = everything
+	case own == nil && h.awaitsRestore():
+	case h.IdleMs != 0 && (own == nil || !own.canTry()):
+		gets = h.valuesWhileIdle(s)
+	case t != nil && !t.Rests:
+		v.IsCanary, gets = true, t.Values
+		isPinned = own != nil && own.Revision > h.released.complete() && !own.isHealthy() && t.Failure == nil
+		if own == nil || !own.refusesValues() { // the leader is about to give that one the released values
+			gets = gets.union(h.free)
+		}
+	}
+	if own != nil {
+		gets = gets.union(own.inUse(s)) // nobody ever goes back
+	}
+	if report != nil && report.Now.Deleted {
+		report = nil
+	}
+	staged := h.around.HeldFrom(s, report)
+	hold := h.holdOf(s, gets.union(h.granted).without(h.undone), staged, isPinned)
+	v.IsUnproven = hold.isUnproven
+	if hold.gone != nil || len(hold.Held) > len(hold.staged) {
+		v.Hold = hold
+	}
+	if v.Hold != nil || v.IsUnproven || v.IsCanary {
+		v.Watch = recordKey
+	}
+	return v
+}
+
+// valuesWhileIdle returns the newest values without the failed ones. A short job must get a write, although the record
+// can't name it before it has asked.
+func (h *holds) valuesWhileIdle(s *fsm.State) version {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.forIdle == nil {
+		if h.forIdle = h.newest(s, h.failedUpTo()); !h.keepsSchemas(s, h.released, h.forIdle) {
+			h.forIdle = h.released
+		}
+	}
+	return h.forIdle
+}
+
+// Hold has the writes that a consumer doesn't get. It includes those that stages hold back. Requests share it.
 type Hold struct {
-	Held []uint64 // in order
-	UpTo uint64   // it gets no later write either. That is fsm.MaxNumber, unless there are too many to name
+	// Held is in order. If there are too many, it has the oldest and the newest, so that a report shows whether it is
+	// about the latest trial.
+	Held []uint64
 
-	keys    []string // that may differ
-	isGone  bool
-	isBrief bool    // see GoneError
-	canary  *canary // may be nil
+	staged     []uint64 // those of them that stages hold back
+	keys       []heldKey
+	ids        map[string]string // see ID
+	gone       *GoneError        // nil unless the consumer must keep what it has
+	isUnproven bool
 }
 
-// For returns the verdict for a caller whose service the decision is about.
-func (d *Decision) For(s *fsm.State, caller Caller) Verdict {
-	r, hasReport := readRunning(s, caller.Key)
-	if !hasReport || !hasKeys(r) {
-		return d.forUnknown(s, caller)
-	}
-	c := d.cohortOf(s, r.Entry)
-	if c == nil || c.isForeign(s, r.Revision) {
-		return Verdict{}
-	}
-	present := presentOf(r)
-	v := Verdict{IsUnproven: c.isUnproven, Hold: c.holdReplaced(present), target: c.target}
-	if c.voucher.key != "" {
-		return v
-	}
-	t := c.targetFor(s, r)
-	m := t.memberOf(s, r)
-	switch {
-	case m.present.untried == 0:
-		return v
-	case slices.Contains(c.chosen, caller.Key):
-		v.IsChosen = true
-	case c.hasNobodyToTry, m.hasNothingToLose(t.tree, c.proof):
-	case m.outlivesHistory() && !c.canaryFails(): // or a busy key would never arrive
-	default:
-		hold := t.hold(present.without(m.present.undone).without(c.staged), m.present.isGone, c.canary)
-		return Verdict{Waits: true, Hold: hold, Undoes: len(m.present.undone) > 0 && !m.present.isGone, IsUnproven: !m.hasProvenKeys(c.proof)}
-	}
-	v.target = nil
-	return v
+// heldKey is a key of which a consumer gets an earlier value.
+type heldKey struct {
+	key      string
+	revision uint64 // of that value or tombstone; 0 if there is none
 }
 
-// forUnknown is For without a report that names keys.
-func (d *Decision) forUnknown(s *fsm.State, caller Caller) Verdict {
-	c := d.cohortOf(s, nil)
-	brief := Verdict{Waits: true, Hold: &Hold{isGone: true, isBrief: true}}
-	if until := d.lateUntil(c, caller); caller.Now.Before(until) {
-		brief.Until = until
-		return brief
+// holdOf returns the hold for some values. With isPinned, the consumer must get no others if the store lacks them.
+func (h *holds) holdOf(s *fsm.State, v version, staged []uint64, isPinned bool) *Hold {
+	v = v.without(only(staged...))
+	id := []byte(fmt.Sprint(staged, isPinned, v.has(h.restore)))
+	for _, k := range h.keys { // reports differ in revisions that make no difference
+		lacking := k.after(v)
+		if id = append(id, byte(len(lacking))); len(lacking) == maxHeld {
+			id = binary.AppendUvarint(id, v.newestUpTo(lacking[maxHeld-1]))
+		}
 	}
-	if d.awaitsReports && caller.Life != Starts {
-		return brief
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if known := h.known[string(id)]; known != nil {
+		return known
 	}
-	if c == nil {
-		return Verdict{}
+	hold := h.makeHold(s, v, staged, isPinned)
+	if h.known == nil || len(h.known) == maxHolds {
+		h.known = map[string]*Hold{}
 	}
-	v := Verdict{IsUnproven: c.isUnproven, Hold: c.holdReplaced(version{})}
-	switch {
-	case c.voucher.key != "", c.proof != nil && c.proof.untried == 0:
-		v.target = c.target
-	case c.proof != nil && !c.proof.isGone:
-		return Verdict{Waits: true, Hold: c.hold(c.proven.without(c.proof.undone).without(c.held), false, c.canary)}
-	case caller.Life == Runs && c.canaryFails():
-		return Verdict{Waits: true, Hold: &Hold{isGone: true, canary: c.canary}}
-	}
-	return v
+	h.known[string(id)] = hold
+	return hold
 }
 
-// targetFor reads the layers again for a process that is further behind than all that the decision has seen.
-func (c *cohort) targetFor(s *fsm.State, r rollouts.Report) *target {
-	if after := presentOf(r).complete(); after < c.after {
-		return newTarget(readTree(s, c.layers, c.around, after), c.held)
+func (h *holds) makeHold(s *fsm.State, v version, staged []uint64, isPinned bool) *Hold {
+	hold := &Hold{isUnproven: !all(h.beyond(s, h.released, v), h.changes.has)}
+	if !v.has(h.restore) {
+		hold.gone = &GoneError{}
 	}
-	return c.target
+	v = v.union(upTo(h.restore))
+	for _, k := range h.keys {
+		e, lacking := s.Entry(k.key), k.after(v)
+		if e == nil || len(lacking) == 0 {
+			continue
+		}
+		old, isKnown := v.valueOf(s, e)
+		switch {
+		case old != nil:
+			hold.keys = append(hold.keys, heldKey{k.key, old.Revision})
+		case isKnown:
+			hold.keys = append(hold.keys, heldKey{key: k.key})
+		case isPinned || h.suspects(k.key):
+			hold.gone = &GoneError{}
+		default: // the history has dropped the value, so this key is released alone
+			continue
+		}
+		hold.Held = append(hold.Held, lacking...)
+	}
+	hold.Held = sortedSet(hold.Held)
+	hold.ids = map[string]string{}
+	for _, layer := range h.Layers {
+		hold.ids[layer] = idOf(hold.keys, layer, staged)
+	}
+	hold.staged = slices.DeleteFunc(slices.Clone(staged), func(change uint64) bool { return !slices.Contains(hold.Held, change) })
+	if n := len(hold.Held); n > maxHeld {
+		oldest := slices.DeleteFunc(slices.Clone(hold.Held), func(write uint64) bool { return slices.Contains(staged, write) })
+		some := slices.Concat(hold.staged, oldest[:maxHeld/2], oldest[len(oldest)-maxHeld/2:])
+		hold.Held = sortedSet(slices.Delete(some, maxHeld/2, maxHeld/2+len(hold.staged)))
+	}
+	return hold
 }
 
-// holdReplaced returns nil unless the target holds more than the stages do, and a version lacks that.
-func (c *cohort) holdReplaced(v version) *Hold {
-	held := slices.DeleteFunc(slices.Clone(c.held), func(write uint64) bool { return v.has(write) && !slices.Contains(c.staged, write) })
-	if len(held) == len(c.staged) {
+// Gone returns a *GoneError if the consumer must keep its values, because the store lacks those that it may get. h may
+// be nil.
+func (h *Hold) Gone() error {
+	if h == nil || h.gone == nil {
 		return nil
 	}
-	return &Hold{Held: held, UpTo: fsm.MaxNumber, keys: c.keys}
+	return h.gone
 }
 
-func (t *tree) hold(kept version, isGone bool, c *canary) *Hold {
-	held := slices.DeleteFunc(slices.Clone(kept.held), func(write uint64) bool { return write > t.after })
-	h := &Hold{Held: sortedSet(append(held, t.lackedBy(kept)...)), UpTo: fsm.MaxNumber, keys: t.keys, isGone: isGone, canary: c}
-	if len(h.Held) > maxHeld {
-		h.Held, h.UpTo = h.Held[:maxHeld], h.Held[maxHeld]-1
+// ID is equal for the holds that give the same values of a layer. It is empty if those are the newest.
+func (h *Hold) ID(layer string) string {
+	if h == nil {
+		return ""
 	}
-	return h
+	return h.ids[layer]
 }
 
-// MayChange reports whether the verdict can change without a write of the layers.
-func (v Verdict) MayChange() bool { return v.Waits || v.IsUnproven || v.IsChosen || v.Hold != nil }
-
-// Outdates reports whether the keys at a revision have values that the consumer must not get. They may come from a
-// write that was overwritten before any canary had passed with it.
-func (v Verdict) Outdates(s *fsm.State, revision uint64) bool {
-	if v.target == nil {
-		return false
+func idOf(keys []heldKey, layer string, staged []uint64) string {
+	var text []byte
+	for _, k := range keys {
+		if strings.HasPrefix(k.key, layer) {
+			text = fmt.Append(text, k.key, "\x00", k.revision, "\x00")
+		}
 	}
-	t := v.target
-	if revision < t.after {
-		t = newTarget(readTree(s, t.layers, t.around, revision), t.held)
+	if len(text) == 0 {
+		return ""
 	}
-	return t.gapOf(s, version{revision: revision}).differs
+	sum := sha256.Sum256(fmt.Append(text, staged))
+	return string(sum[:])
 }
 
 // Previous returns how to turn the newest keys under a prefix into those that the consumer gets. The error is a
 // *GoneError.
 func (h *Hold) Previous(s *fsm.State, prefix string) (changes []history.KeyChange, err error) {
-	if h.isGone {
-		return nil, &GoneError{h.isBrief, h.canary}
+	if h.gone != nil {
+		return nil, h.gone
 	}
-	kept := version{h.UpTo, h.Held}
-	for _, key := range h.keys {
-		e := s.Entry(key)
-		if e == nil || !strings.HasPrefix(key, prefix) || kept.has(e.Now.Revision) {
+	for _, k := range h.keys {
+		if !strings.HasPrefix(k.key, prefix) {
 			continue
 		}
-		old, isKnown := kept.valueOf(s, e)
-		if !isKnown {
-			return nil, &GoneError{canary: h.canary}
+		e := s.Entry(k.key)
+		if e == nil {
+			continue
 		}
-		if old != nil && old.Deleted {
-			old = nil
+		var old *fsm.Value
+		if k.revision != 0 {
+			if old, _ = s.TreeValueAt(e, k.revision); old == nil {
+				return nil, &GoneError{}
+			}
 		}
-		changes = append(changes, history.KeyChange{Key: key, Old: e.Now, New: old})
+		changes = append(changes, changeTo(e, old))
 	}
 	return changes, nil
+}
+
+// Outdates reports whether the keys at a revision may have values that the consumer must not get. They may come from a
+// write that was replaced before any canary had passed with it.
+func (v Verdict) Outdates(s *fsm.State, revision uint64) bool {
+	if v.index == nil || v.Hold.Gone() != nil {
+		return false
+	}
+	for e := range v.index.changedEntries(s, v.layers, revision) {
+		if v.Hold != nil && slices.ContainsFunc(v.Hold.keys, func(k heldKey) bool { return k.key == e.Key }) {
+			continue // the response has its value
+		}
+		read, isKnown := s.TreeValueAt(e, revision)
+		if newest, _ := s.TreeValueAt(e, fsm.MaxNumber); isKnown && !history.IsSameValue(read, newest) {
+			return true
+		}
+	}
+	return false
 }
 
 // GoneError means that a consumer must keep values that the store doesn't have any more.
 type GoneError struct {
 	// IsBrief says that the store only waits for the reports after a restore. A caller that is starting should ask again.
 	IsBrief bool
-
-	canary *canary // may be nil
 }
 
 func (e *GoneError) Error() string {
 	if e.IsBrief {
 		return "the store was restored, and waits up to 20 seconds for the reports of its consumers. Ask again"
 	}
-	who := "a canary"
-	if e.canary != nil {
-		who = "the canary " + e.canary.Name
-	}
-	return who + " has yet to pass its health check with the newest keys, and the store no longer has yours. Keep them, and " +
+	return "a canary has yet to pass with the newest keys, and the store no longer has yours. Keep them, and " +
 		"ask again. If the newest are good, fencekv rollout accept PREFIX/ gives them to all"
 }

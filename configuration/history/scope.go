@@ -27,14 +27,19 @@ func ScanEntries(s *fsm.State, prefix string) iter.Seq[*fsm.Entry] {
 	return withoutRecords(prefix, s.ScanEntries(prefix, ""))
 }
 
+// IsJob reports whether a key has the record of a job, or had one before its deletion.
+func IsJob(e *fsm.Entry) bool {
+	last := e.Now
+	if last.Deleted && len(e.Earlier) > 0 {
+		last = e.Earlier[0]
+	}
+	return document.IsJobRecord(last.ContentType)
+}
+
 func withoutRecords(prefix string, entries iter.Seq[*fsm.Entry]) iter.Seq[*fsm.Entry] {
 	return func(yield func(*fsm.Entry) bool) {
 		for e := range entries {
-			last := e.Now
-			if last.Deleted && len(e.Earlier) > 0 {
-				last = e.Earlier[0]
-			}
-			if !document.IsJobRecord(last.ContentType) && !fsm.IsUnlisted(prefix, e.Key) && !yield(e) {
+			if !IsJob(e) && !fsm.IsUnlisted(prefix, e.Key) && !yield(e) {
 				return
 			}
 		}

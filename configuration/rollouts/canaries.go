@@ -2,8 +2,8 @@ package rollouts
 
 import (
 	"encoding/json"
-	"iter"
 	"slices"
+	"strings"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -32,25 +32,15 @@ func ReadReport(s *fsm.State, e *fsm.Entry) (Report, bool) {
 	return Report{&r.ConsumerReport, e, r.said, r.home}, true
 }
 
-// Past yields the kept reports of the process, the newest first, each with the revision at which it was written.
-func (r Report) Past() iter.Seq2[uint64, *wire.ConsumerReport] {
-	return func(yield func(uint64, *wire.ConsumerReport) bool) {
-		if !yield(r.Value.Revision, r.ConsumerReport) {
-			return
-		}
-		for _, v := range r.Entry.Earlier {
-			var earlier wire.ConsumerReport
-			if v.Revision < r.Value.Revision && json.Unmarshal(v.Data, &earlier) == nil && !yield(v.Revision, &earlier) {
-				return
-			}
+// LastRefusal returns the reason of the newest refusal that the store has kept of the process, or "".
+func (r Report) LastRefusal() string {
+	for _, v := range r.Entry.Earlier {
+		var earlier wire.ConsumerReport
+		if json.Unmarshal(v.Data, &earlier) == nil && earlier.State == wire.ConsumerRefused {
+			return newReport(earlier).Reason
 		}
 	}
-}
-
-// Homes returns the prefixes under which the consumers of the query's prefix may report.
-func (q Query) Homes(s *fsm.State) []string {
-	own, _ := q.Index.choose(s, q.Prefix, q.Written)
-	return own
+	return ""
 }
 
 // Around has the latest rollouts that have keys in common with some layers.
@@ -69,14 +59,19 @@ func FindAround(s *fsm.State, layers []string) (a Around) {
 	return a
 }
 
-// Recorded returns the newest value of their records, or nil.
-func (a Around) Recorded() (newest *fsm.Value) {
+// Changes returns the revisions of their changes.
+func (a Around) Changes() (unfinished, undone, done []uint64) {
 	for _, r := range a.all {
-		if newest == nil || r.Value.Revision > newest.Revision {
-			newest = r.Value
+		switch {
+		case r.IsOpen():
+			unfinished = append(unfinished, r.Revision)
+		case r.Phase == wire.PhaseDone:
+			done = append(done, r.Revision)
+		default:
+			undone = append(undone, r.Revision)
 		}
 	}
-	return newest
+	return unfinished, undone, done
 }
 
 // HeldFrom returns the changes that stages keep from a consumer. Its report is nil if it has none.
@@ -89,36 +84,8 @@ func (a Around) HeldFrom(s *fsm.State, report *fsm.Entry) (changes []uint64) {
 	return changes
 }
 
-// Writer says who has written a value.
-type Writer int
-
-// The writers.
-const (
-	ByOther  Writer = iota
-	ByChange        // of a rollout
-	ByUndo          // of a rollout, which includes an abort
-)
-
-// WriterOf returns who has written a value of a key. Pipelines and aborts write the record in the same transaction.
-func (a Around) WriterOf(s *fsm.State, key string, v *fsm.Value) Writer {
-	for _, r := range a.all {
-		if !fsm.Covers(r.prefix, key) {
-			continue
-		}
-		if v.Revision == r.Revision {
-			return ByChange
-		}
-		stored, _ := s.ValueAt(s.Entry(RecordKey(r.prefix)), v.Revision)
-		if stored == nil || stored.Revision != v.Revision {
-			continue
-		}
-		if record := decodeRecord(stored); record != nil && record.IsOpen() {
-			return ByChange
-		}
-		return ByUndo
-	}
-	return ByOther
-}
+// IsRecordKey reports whether a key may be the RecordKey of a prefix.
+func IsRecordKey(key string) bool { return strings.HasSuffix(key, recordSuffix) }
 
 // MayFollow reports whether the reports of a principal count for a prefix.
 func MayFollow(s *fsm.State, principal, prefix string) bool { return mayFollow(s, principal, prefix) }

@@ -144,6 +144,16 @@ func (c *Checker) Refusals(ctx context.Context, state *fsm.State, op *fsm.Txn) i
 	}
 }
 
+// KeepsTrees is false if op is known to leave a tree that doesn't match its schema.
+func (c *Checker) KeepsTrees(ctx context.Context, state *fsm.State, op *fsm.Txn) bool {
+	for refusal := range c.treeRefusals(newBudget(ctx, c.maxSteps), state, op, state.TreesToCheck(op)) {
+		if refusal.Reason == Violated {
+			return false
+		}
+	}
+	return true
+}
+
 func (c *Checker) valueRefusals(ctx context.Context, state *fsm.State, op *fsm.Txn) iter.Seq[*Error] {
 	return func(yield func(*Error) bool) {
 		work := newBudget(ctx, c.maxSteps)

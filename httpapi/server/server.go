@@ -172,7 +172,7 @@ func Start(o Options) (_ *Server, err error) {
 	s.rolloutsLeft = make(chan struct{})
 	go func() {
 		defer close(s.rolloutsLeft)
-		s.handler.ContinueRollouts()
+		s.handler.Lead()
 	}()
 	go s.reportLoopbackNames(o)
 	go admin.checkFile(s.Node, s.log)

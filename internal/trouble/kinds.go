@@ -122,6 +122,10 @@ var (
 		"profiles", "can't serve profiles",
 		"Free the port of --pprof, or choose another one.", hclog.Warn, 0,
 	}
+	Canaries = Kind{
+		"canaries", "the record of a service's canary is not stored, so a write may reach all its instances untried",
+		"Finish any upgrade, and finalize it. If the error names a quota or the size of the store, free space or raise that limit.", hclog.Warn, 0,
+	}
 	Logins = Kind{
 		"logins", "logins are refused",
 		"Compare the token with `fencekv access issuer ls`. Keys that were given with --keys don't follow a rotation.", hclog.Warn, time.Hour,
@@ -142,7 +146,7 @@ var (
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	return []Kind{Connections, Handshakes, Processor, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, DNS, Snapshot, Backup, Unrestored, FreeSpace, DiskFull, FilesLost, Differ, Memory, CatchUp, Expiry, Clock, Certificate, AuditLog, AuditGap, Profiles, Logins, Issuer, SignOn, NameClaim}
+	return []Kind{Connections, Handshakes, Processor, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, DNS, Snapshot, Backup, Unrestored, FreeSpace, DiskFull, FilesLost, Differ, Memory, CatchUp, Expiry, Clock, Certificate, AuditLog, AuditGap, Profiles, Canaries, Logins, Issuer, SignOn, NameClaim}
 }
 
 // IsSplit reports whether the named kind means that there are two clusters in the place of one.

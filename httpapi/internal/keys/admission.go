@@ -31,8 +31,8 @@ type admissionQuery struct {
 // admission is the answer to an admissionQuery.
 type admission struct {
 	*rollouts.Admission
-	canary  bool
-	verdict canaryVerdict
+	canary bool
+	until  time.Time // see canaries.Verdict
 }
 
 // GetAdmission says which of its keys a consumer must not use yet, because of a rollout in stages or a canary.
@@ -45,14 +45,16 @@ func (s *Watches) GetAdmission(w http.ResponseWriter, c *call.Call) error {
 	if err != nil {
 		return err
 	}
-	life := canaries.MayRun
+	life := canaries.Starts
 	if q.wait > 0 || c.Query.Has("canary") { // it has had a response
 		life = canaries.Runs
 	}
 	var a admission
 	isKnown := func(state *fsm.State) bool {
 		if a, err = q.admit(state); err == nil && !a.Outdated {
-			err = a.obey(state, &q, s.canaryVerdict(c, state, q.prefixes, q.consumer, life))
+			if v, takesPart := s.canaryVerdict(c, state, q.prefixes, q.consumer, life); takesPart {
+				err = a.obey(state, &q, v)
+			}
 		}
 		return err == nil && !a.Outdated && slices.Equal(a.Held, q.held) && (a.canary || !q.canary)
 	}
@@ -68,7 +70,7 @@ func (s *Watches) GetAdmission(w http.ResponseWriter, c *call.Call) error {
 	return s.longPoll(w, c, poll{
 		wait: q.wait, isKnown: isKnown, send: send,
 		prefixes: func() []string { return a.Records },
-		verdict:  func() canaryVerdict { return a.verdict },
+		until:    func() time.Time { return a.until },
 		concerns: func(change fsm.Change) bool { return slices.Contains(a.Records, change.Key) },
 	})
 }
@@ -91,23 +93,23 @@ func (q *admissionQuery) admit(state *fsm.State) (admission, error) {
 }
 
 // obey adds a verdict to what stages admit. It fails like admitLayer.
-func (a *admission) obey(state *fsm.State, q *admissionQuery, v canaryVerdict) (err error) {
-	a.verdict, a.canary = v, a.canary || v.IsUnproven
+func (a *admission) obey(state *fsm.State, q *admissionQuery, v canaries.Verdict) (err error) {
+	a.until, a.canary = v.Until, a.canary || v.IsUnproven
 	if v.Outdates(state, q.revision) {
 		a.Admission = &rollouts.Admission{Revision: q.revision, Held: []uint64{}, Outdated: true}
 		return nil
 	}
-	if v.MayChange() {
-		a.Records = append(a.Records, q.consumer)
+	if v.Watch != "" {
+		a.Records = append(a.Records, v.Watch, q.consumer)
 	}
 	// A consumer that asks again may have read the same keys at a later revision, and would drop an older response.
 	report := state.Entry(q.consumer)
 	asksAgain := q.wait > 0 || report != nil && report.Now.Revision > q.revision
-	if v.takesPart && !v.Waits && asksAgain && rollouts.AreUnchanged(state, q.prefixes, q.revision) {
+	if asksAgain && rollouts.AreUnchanged(state, q.prefixes, q.revision) {
 		a.Revision = state.Revision()
 	}
 	if v.Hold != nil {
-		a.Held, a.Revision = v.Hold.Held, min(a.Revision, v.Hold.UpTo)
+		a.Held = v.Hold.Held
 		a.Previous, err = v.Hold.Previous(state, "")
 	}
 	return err

@@ -48,7 +48,7 @@ type configQuery struct {
 // configView is what a caller would get from one state, without the values.
 type configView struct {
 	state      *fsm.State
-	verdict    canaryVerdict
+	verdict    canaries.Verdict
 	contents   checksum // names the document
 	tag        uint64   // the ETag
 	held       []uint64
@@ -119,10 +119,9 @@ func (s *Configs) respond(w http.ResponseWriter, c *call.Call, q *configQuery) e
 		wait: q.wait, send: send, consumer: q.consumer,
 		isKnown:  func(state *fsm.State) bool { return look(state) == nil && view.isIn(q.known) },
 		concerns: func(change fsm.Change) bool { return q.consumer != "" || mayChangeTree(change) },
-		verdict:  func() canaryVerdict { return view.verdict },
+		until:    func() time.Time { return view.verdict.Until },
 		skipsQueue: func(state *fsm.State) bool { // the others wait for the canary, and get nothing until then
-			v := s.verdictOf(c, state, q)
-			return v.IsChosen || v.Waits
+			return look(state) == nil && (view.verdict.IsCanary || view.isIn(q.known))
 		},
 		prefixes: func() []string {
 			watched := view.watched
@@ -132,25 +131,29 @@ func (s *Configs) respond(w http.ResponseWriter, c *call.Call, q *configQuery) e
 	})
 }
 
-func (s *Configs) verdictOf(c *call.Call, state *fsm.State, q *configQuery) canaryVerdict {
+func (s *Configs) verdictOf(c *call.Call, state *fsm.State, q *configQuery) canaries.Verdict {
 	life := canaries.Starts
 	if len(q.known.listed) > 0 {
 		life = canaries.Runs
 	}
-	return s.watches.canaryVerdict(c, state, q.layers, q.consumer, life)
+	v, _ := s.watches.canaryVerdict(c, state, q.layers, q.consumer, life)
+	return v
 }
 
 // viewOf returns what q gets from state. It fails like admitLayer.
 func (s *Configs) viewOf(c *call.Call, state *fsm.State, q *configQuery) (*configView, error) {
 	v := &configView{state: state, verdict: s.verdictOf(c, state, q), held: []uint64{}, watched: slices.Clone(q.layers)}
-	if v.verdict.MayChange() {
-		v.watched = append(v.watched, q.consumer)
-	}
-	if v.verdict.Waits && !v.verdict.Undoes && len(q.known.listed) > 0 { // whatever it has
-		v.tag = q.known.listed[0]
-		return v, nil
+	if v.verdict.Watch != "" {
+		v.watched = append(v.watched, v.verdict.Watch, q.consumer)
 	}
 	ctx, hold := c.Context(), v.verdict.Hold
+	if err := hold.Gone(); err != nil {
+		if len(q.known.listed) == 0 {
+			return nil, err
+		}
+		v.tag = q.known.listed[0] // it keeps whatever it has
+		return v, nil
+	}
 	v.canary = v.verdict.IsUnproven
 	contents := fmt.Append(nil, state.ClusterID(), " ", state.Epoch(), q.origins)
 	var stored []storedKeys
@@ -171,7 +174,7 @@ func (s *Configs) viewOf(c *call.Call, state *fsm.State, q *configQuery) (*confi
 		v.size.keys += layer.keys
 		v.size.bytes += layer.bytes
 		if layer.keys == 0 && v.failure == nil && !slices.Contains(q.optional, prefix) {
-			v.failure = emptyLayer(prefix, layer)
+			v.failure = emptyLayer(prefix, len(layer.held) > 0 || hold.ID(prefix) != "")
 		}
 	}
 	v.failure = cmp.Or(v.failure, v.size.checkLimits(wire.Facts{}, "The keys of all layers count"))
@@ -179,8 +182,12 @@ func (s *Configs) viewOf(c *call.Call, state *fsm.State, q *configQuery) (*confi
 	slices.Sort(v.watched)
 	v.held, v.watched = slices.Compact(v.held), slices.Compact(v.watched)
 	v.contents = sha256.Sum256(contents)
+	// A write that waits for a canary is not in the tag, so it costs the others no response and no report.
 	tag := sha256.Sum256(fmt.Append(contents, stored, v.held, v.canary, v.failure == nil))
 	v.tag = binary.BigEndian.Uint64(tag[:])%wire.MaxNumber + 1
+	if hold != nil {
+		v.held = hold.Held
+	}
 	return v, nil
 }
 
@@ -200,9 +207,6 @@ func (s *Configs) send(w http.ResponseWriter, c *call.Call, q *configQuery, v *c
 	etag := wire.FormatETag(v.tag)
 	store := w.Header().Get(wire.HeaderStore)
 	revision := v.state.Revision()
-	if hold := v.verdict.Hold; hold != nil {
-		revision = min(revision, hold.UpTo)
-	}
 	if v.isIn(q.known) {
 		c.AnswerHeaders.Set(w.Header(), call.HeaderETag, etag)
 		w.WriteHeader(http.StatusNotModified)
@@ -218,7 +222,7 @@ func (s *Configs) send(w http.ResponseWriter, c *call.Call, q *configQuery, v *c
 	}
 	defer release()
 	c.AnswerHeaders.Set(w.Header(), call.HeaderETag, etag)
-	skipsTrying := !v.inRollout && rollouts.MaySkipTrying(v.state, q.consumer, v.newestPart)
+	skipsTrying := !v.inRollout && !v.canary && rollouts.MaySkipTrying(v.state, q.consumer, v.newestPart)
 	merged.send(w, c, wire.Config{ETag: etag, Store: store, Revision: revision, Held: v.held, Canary: v.canary, SkipTrying: skipsTrying})
 	return nil
 }
@@ -237,9 +241,9 @@ func (s *Configs) countFailure(p *problem.Problem) error {
 	return p
 }
 
-func emptyLayer(prefix string, layer layerSummary) *problem.Problem {
+func emptyLayer(prefix string, isHeld bool) *problem.Problem {
 	advice := "Check its name, or declare it optional"
-	if len(layer.held) > 0 {
+	if isHeld {
 		advice = "A rollout in stages or a canary still holds its first keys back"
 	}
 	return &problem.Problem{

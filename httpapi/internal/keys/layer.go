@@ -3,6 +3,7 @@ package keys
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"slices"
 
 	"github.com/fencekv/fencekv/configuration/canaries"
 	"github.com/fencekv/fencekv/configuration/history"
@@ -16,7 +17,7 @@ type checksum = [sha256.Size]byte
 
 // admittedLayer is a tree as one consumer may use it.
 type admittedLayer struct {
-	held     []uint64
+	held     []uint64              // by stages
 	previous map[string]*fsm.Value // of the keys that are held back; nil for one that didn't exist
 }
 
@@ -24,7 +25,6 @@ type admittedLayer struct {
 func admitLayer(state *fsm.State, prefix, consumer string, hold *canaries.Hold) (*admittedLayer, error) {
 	a, err := rollouts.Admit(state, []string{prefix}, state.Revision(), consumer)
 	if err == nil && hold != nil {
-		a.Held = hold.Held
 		a.Previous, err = hold.Previous(state, prefix)
 	}
 	if err != nil {
@@ -58,8 +58,8 @@ type layerSummary struct {
 	newestPart  uint64 // see rollouts.MaySkipTrying
 }
 
-// storedKeys changes with each write or delete after which rollouts expect a new report, even if the consumer
-// doesn't get the key.
+// storedKeys changes with each write or delete after which rollouts expect a new report, even if stages
+// keep the key from the consumer.
 type storedKeys struct {
 	count  int
 	newest uint64
@@ -75,8 +75,12 @@ func summarizeLayer(state *fsm.State, prefix, consumer string, hold *canaries.Ho
 	hash := sha256.New()
 	var line []byte
 	for e := range history.ScanEntries(state, prefix) {
-		if !e.Now.Deleted {
-			s.stored = storedKeys{s.stored.count + 1, max(s.stored.newest, e.Now.Revision)}
+		stored := e.Now
+		if earlier, isHeld := layer.previous[e.Key]; isHeld && !slices.Contains(layer.held, stored.Revision) {
+			stored = earlier // it waits for a canary
+		}
+		if stored != nil && !stored.Deleted {
+			s.stored = storedKeys{s.stored.count + 1, max(s.stored.newest, stored.Revision)}
 		}
 		if history.IsPart(e.Now) {
 			s.newestPart = max(s.newestPart, e.Now.Revision)

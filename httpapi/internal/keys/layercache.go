@@ -52,10 +52,7 @@ func newLayerCache(changes changeSource) *layerCache {
 
 // summary returns the result of summarizeLayer. excluded is that of the consumer's rollouts.Standing.
 func (c *layerCache) summary(ctx context.Context, state *fsm.State, prefix, consumer string, excluded []string, hold *canaries.Hold) (layerSummary, error) {
-	id := layerID{prefix: prefix, excluded: fmt.Sprintf("%q", excluded), epoch: state.Epoch(), erased: state.ErasedIndex()}
-	if hold != nil {
-		id.hold = fmt.Sprint(hold.Held, hold.UpTo)
-	}
+	id := layerID{prefix: prefix, excluded: fmt.Sprintf("%q", excluded), hold: hold.ID(prefix), epoch: state.Epoch(), erased: state.ErasedIndex()}
 	l := c.entry(id)
 	l.mu.Lock()
 	defer l.mu.Unlock()

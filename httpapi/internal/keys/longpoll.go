@@ -28,7 +28,7 @@ type poll struct {
 	send     func(*fsm.State, wire.Read) error
 
 	// These are nil unless the caller is a consumer.
-	verdict    func() canaryVerdict  // of the last isKnown
+	until      func() time.Time      // when time alone may change the result of the last isKnown; may be zero
 	skipsQueue func(*fsm.State) bool // it needs no place among the deliveries
 }
 
@@ -93,16 +93,9 @@ func (q keyQuery) currentRevision(state *fsm.State) uint64 {
 // waitForChange waits until there may be news for q after a revision, or the caller may not read
 // any more. At an outdated node, any key may have changed. It returns false if the wait is over.
 func (s *Watches) waitForChange(ctx context.Context, c *call.Call, q poll, after uint64, expired <-chan time.Time) bool {
-	var verdict canaryVerdict
-	if q.verdict != nil {
-		verdict = q.verdict()
-	}
-	if verdict.service != nil {
-		defer verdict.service.await()()
-	}
 	var verdictEnds <-chan time.Time
-	if !verdict.Until.IsZero() {
-		verdictEnds = time.After(verdict.Until.Sub(s.Access.Clock.Now()))
+	if q.until != nil && !q.until().IsZero() {
+		verdictEnds = time.After(q.until().Sub(s.Access.Clock.Now()))
 	}
 	watchers, err := s.watchAll(ctx, q.prefixes(), after)
 	defer closeAll(watchers)
@@ -120,8 +113,6 @@ func (s *Watches) waitForChange(ctx context.Context, c *call.Call, q poll, after
 		}
 		select {
 		case <-expired:
-		case <-verdict.news:
-			return true
 		case <-verdictEnds:
 			return true
 		case <-ageCheck.C:

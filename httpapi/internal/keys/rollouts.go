@@ -36,7 +36,7 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 	}
 	q := h.CompleteQuery(c.Context(), state, c.Who, rollouts.Query{Prefix: prefix, Limit: limit, Stages: stages})
 	status := q.Status(state)
-	canaries.AddToStatus(state, status, q.Homes, q.Now, q.MayRead)
+	canaries.AddToStatus(state, status, q.Now, q.MayRead)
 	list := call.JsonList{Call: c}
 	for _, consumer := range status.Consumers {
 		if err := list.Add(consumer); err != nil {
@@ -71,11 +71,7 @@ func (h *Handlers) getWriteProgress(w http.ResponseWriter, c *call.Call, name st
 		return problem.Invalid("write", "must be a revision from 1 to that of the store, %d", state.Revision())
 	}
 	q := h.CompleteQuery(c.Context(), state, c.Who, rollouts.Query{Prefix: name})
-	progress := q.WriteProgress(state, revision, func() []wire.Canary {
-		status := &wire.RolloutStatus{Prefix: name, Counts: wire.ConsumerCounts{Waiting: 1}}
-		canaries.AddToStatus(state, status, q.Homes, q.Now, q.MayRead)
-		return status.Canaries
-	})
+	progress := q.WriteProgress(state, revision, func() []wire.Canary { return canaries.List(state, name, q.Now, q.MayRead) })
 	progress.Read = read
 	c.Ticket.EndBuilding()
 	call.SendOK(w, progress)

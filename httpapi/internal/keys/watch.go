@@ -9,6 +9,7 @@ import (
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cluster/watch"
+	"github.com/fencekv/fencekv/configuration/canaries"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/access"
 	"github.com/fencekv/fencekv/httpapi/internal/admit"
@@ -43,9 +44,8 @@ type Watches struct {
 	Gate    *admit.Gate
 	Metrics *metrics.Set
 
+	Canaries *canaries.Index
 	Draining context.Context // ends with Handler.Drain
-
-	canaries canaryCache
 }
 
 // start counts a watch or long poll until the end of the call.

@@ -1,24 +1,79 @@
 package scenario
 
 import (
+	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/fencekv/fencekv/configuration/canaries"
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/configuration/rollouts"
+	"github.com/fencekv/fencekv/configuration/schema"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
+// keepRecords does the leader's work, unless no service waits for canaries, or the leader has release 0.12.0.
+func (w *world) keepRecords() {
+	if w.keeper == nil || w.hasOldLeader {
+		return
+	}
+	for updates := w.keeper.Plan(w.s, time.Now()); len(updates) > 0; updates = w.keeper.Plan(w.s, time.Now()) {
+		for _, u := range updates {
+			c := canaries.Command(w.s.Level(), w.newID(), []canaries.Update{u})
+			if d := w.try(c.Request, c.Op); d.Outcome == fsm.OutcomeRefused {
+				w.keeper.Refused(u, errors.New(string(d.Code)), time.Now())
+			}
+		}
+	}
+}
+
+// elect begins the term of a leader that remembers nothing.
+func (w *world) elect(s *step) {
+	_, w.hasOldLeader = s.take("old")
+	w.keeper = &canaries.Keeper{Index: w.newIndex(), Since: time.Now()}
+}
+
+func (w *world) newIndex() *canaries.Index {
+	checker := schema.NewChecker()
+	return &canaries.Index{
+		Recent: func(after, upTo uint64) (iter.Seq[fsm.Change], bool) {
+			isOutside := func(c fsm.Change) bool { return c.Value.Revision <= after || c.Value.Revision > upTo }
+			return slices.Values(slices.DeleteFunc(slices.Clone(w.changes), isOutside)), true
+		},
+		Fits: func(s *fsm.State, changes []history.KeyChange) bool {
+			ops, _ := history.Ops(changes)
+			return checker.KeepsTrees(w.t.Context(), s, &fsm.Txn{Ops: ops})
+		},
+	}
+}
+
 func (w *world) verdictOf(p *process, life canaries.Life) canaries.Verdict {
-	service, takesPart := canaries.ServiceOf(w.s, fsm.Who{Principal: p.principal, Credential: "of-" + p.principal}, p.layers, p.key)
-	if !takesPart {
+	who := fsm.Who{Principal: p.principal, Credential: "of-" + p.principal}
+	service, takesPart := canaries.ServiceOf(w.s, who, p.layers, p.key)
+	if !takesPart || !p.obeys {
 		return canaries.Verdict{}
 	}
-	return canaries.Decide(w.s, service, time.Now()).For(w.s, canaries.Caller{Key: p.key, Life: life, Now: time.Now(), Arrivals: &w.arrivals})
+	return w.node.Verdict(w.s, service, canaries.Caller{Who: who, Key: p.key, Life: life, Now: time.Now(), LeaderKeepsRecords: !w.hasOldLeader})
+}
+
+// printRecords says how many records the store has, and why the leader can't store one.
+func (w *world) printRecords(*step) {
+	count := 0
+	for e := range w.s.Entries(wire.RolloutPrefix, "") {
+		if fsm.IsCanaryRecord(e.Key) && !e.Now.Deleted {
+			count++
+		}
+	}
+	if _, _, why := w.keeper.Problem(); why != nil {
+		w.print(fmt.Sprint(count), "stored, because", why.Error())
+		return
+	}
+	w.print(fmt.Sprint(count), "stored")
 }
 
 // printVerdicts joins neighbours with the same verdict in one line.
@@ -26,9 +81,6 @@ func (w *world) printVerdicts(s *step) {
 	life := canaries.Starts
 	if _, runs := s.take("runs"); runs {
 		life = canaries.Runs
-	}
-	if _, mayRun := s.take("may-run"); mayRun {
-		life = canaries.MayRun
 	}
 	with, _ := s.take("with")
 	var names []string
@@ -67,20 +119,23 @@ func (w *world) describeVerdict(p *process, life canaries.Life, with string) str
 			values[c.Key] = string(c.New.Data)
 		}
 	}
-	words := []string{map[bool]string{true: "waits with", false: "gets"}[v.Waits]}
+	words := []string{"gets"}
+	if v.Hold != nil && !v.IsUnproven {
+		words = []string{"waits with"}
+	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if values[key] != "" {
 			words = append(words, values[key])
 		}
 	}
 	text := strings.Join(words, " ")
-	if v.IsChosen {
-		text += ", first"
+	if v.IsCanary {
+		text += ", as canary"
 	}
-	if v.IsUnproven {
+	if v.IsUnproven && !v.IsCanary {
 		text += ", uncached"
 	}
-	if v.Hold != nil && v.Hold.UpTo != fsm.MaxNumber {
+	if v.Hold != nil && len(v.Hold.Held) >= 64 {
 		text += fmt.Sprintf(", %d held", len(v.Hold.Held))
 	}
 	return text
@@ -89,11 +144,13 @@ func (w *world) describeVerdict(p *process, life canaries.Life, with string) str
 func (w *world) printCanaries(s *step) {
 	q := rollouts.Query{Prefix: w.firstArg(s), MayRead: viewer(s), Index: &rollouts.Index{}}
 	status := q.Status(w.s)
-	q.Index = &rollouts.Index{}
-	canaries.AddToStatus(w.s, status, q.Homes, time.Now(), q.MayRead)
+	canaries.AddToStatus(w.s, status, time.Now(), q.MayRead)
 	w.print(status.State)
 	for _, c := range status.Canaries {
-		w.print(c.Name, c.State, w.fields(c, "Name", "State"))
+		w.print(c.Name, c.State, w.fields(c, "Name", "State", "Keys"))
+		for _, k := range c.Keys {
+			w.print(" ", k.Key, w.fields(k, "Key", "Released"), fmt.Sprint("released=v", k.Released))
+		}
 	}
 }
 

@@ -38,6 +38,10 @@ func (w *world) declareService(s *step) {
 	v := &service{principal: cmp.Or(as, name), layers: s.args[1:], json: s.json}
 	_, v.keepsLease = s.take("keeps-lease")
 	_, v.obeys = s.take("canaries")
+	if v.obeys && w.node == nil {
+		w.node = w.newIndex()
+		w.elect(&step{})
+	}
 	if len(v.layers) == 0 {
 		v.layers = []string{"cfg/" + name + "/"}
 	}
@@ -66,7 +70,7 @@ func (w *world) start(name string) *process {
 	if w.processes[name] == nil {
 		v := w.serviceOf(name)
 		p := &process{service: v, key: wire.RolloutPrefix + v.layers[len(v.layers)-1] + wire.ConsumerInfix, read: w.s.Revision()}
-		p.key += time.Now().Format("150405.000-") + w.newID()
+		p.key += time.Now().Format("150405.000-") + w.newID() + "-" + strings.ReplaceAll(name, "/", "-")
 		p.last = wire.ConsumerReport{Prefixes: v.layers, StartedMs: time.Now().UnixMilli(), Stages: true, HasCheck: v.obeys}
 		p.last.Name, _, _ = strings.Cut(name, "/")
 		w.override(&p.last, v.json)
@@ -98,7 +102,7 @@ func (w *world) admission(p *process, with string) *rollouts.Admission {
 		return a
 	}
 	if hold := w.verdictOf(p, canaries.Starts).Hold; hold != nil {
-		a.Held, a.Revision = hold.Held, min(a.Revision, hold.UpTo)
+		a.Held = hold.Held
 		if a.Previous, err = hold.Previous(w.s, ""); err != nil { // it keeps what it has
 			a.Held, a.Revision = p.last.Held, p.last.Revision
 		}
@@ -122,6 +126,7 @@ func (w *world) reportState(s *step) {
 		}
 		p.advance(s.verb, a.Revision, a.Held)
 		w.send(p, s.json)
+		w.keepRecords()
 	}
 }
 

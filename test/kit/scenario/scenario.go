@@ -8,11 +8,12 @@
 //	wait 20s                       time passes, and whoever is alive renews
 //	pace 0s                        another time for each step
 //
-//	put KEY=VALUE ...              one change. KEY= deletes. Flags: --rollback --part-of=N --ttl=1m --reason=a+b
+//	put KEY=VALUE ...              one change. KEY= deletes. Flags: --now --rollback --part-of=N --ttl=1m --reason=a+b
 //	history N                      how many earlier values the store keeps
 //	retain PREFIX                  gives it a retention
 //	fill PREFIX                    gives it a quota, and uses up the room of its reports
 //	accept PREFIX                  the writes so far need no canary
+//	elect                          another node leads. With --old, it keeps no records of canaries
 //	backup, restore                a restore brings back the last backup
 //
 //	service web LAYER ... {JSON}   optional. By default, web1 and web2-b belong to web, which follows cfg/web/.
@@ -51,6 +52,7 @@
 //	standing NAME ...              prints what that depends on
 //	verdicts NAME ...              prints what canaries let a process have. Flag: --runs, for one without a report
 //	canaries PREFIX                prints those of the status. Flag: --reads=PREFIX,...
+//	records                        prints how many records of canaries the store has
 //	again NAME ...                 repeats the last report, as after a restore or an outage
 //
 // These steps leave out some fields. To see them, add a flag such as --show=Author,Cause.Prefix.
@@ -157,6 +159,7 @@ var verbs = map[string]func(*world, *step){
 	"baked": (*world).noteBake, "finish": (*world).finish, "undo": (*world).undo, "abandon": (*world).abandon,
 	"status": (*world).printStatus, "stages": (*world).printStages, "trees": (*world).printTrees, "keys": (*world).printKeys,
 	"verdicts": (*world).printVerdicts, "canaries": (*world).printCanaries, "accept": (*world).accept, "again": (*world).reportAgain, "fill": (*world).fill,
+	"elect": (*world).elect, "records": (*world).printRecords,
 	"standing": (*world).printStanding, "mute": (*world).mute, "renew": (*world).renew,
 	"untested": (*world).stopUntested, "resume": (*world).resume, "adopt": (*world).adopt, "disown": (*world).disown,
 }
@@ -196,6 +199,7 @@ func (w *world) runStep(s *step) {
 	if s.label != "" {
 		w.name(s.label, w.s.Revision())
 	}
+	w.keepRecords()
 }
 
 func parseStep(words []string) *step {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/configuration/canaries"
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/fsm"
 )
 
@@ -32,12 +33,16 @@ type world struct {
 	reason string   // its --reason
 
 	s, backup *fsm.State
-	arrivals  canaries.Arrivals
+	changes   []fsm.Change // all so far
 	began     time.Time
 	pace      time.Duration     // passes before each step
 	leases    []*lease          // that somebody renews
 	revisions map[string]uint64 // by name
 	names     map[uint64]string // by revision
+
+	node         *canaries.Index  // nil unless a service waits for canaries
+	keeper       *canaries.Keeper // the same
+	hasOldLeader bool
 
 	services  map[string]*service
 	processes map[string]*process  // that run, by name
@@ -95,7 +100,9 @@ func (w *world) try(r fsm.Request, op fsm.Op) (d fsm.Decision) {
 		w.failf("%s needs level %d", op.Kind(), fsm.LevelOf(op))
 	}
 	c.Stamp = fsm.Stamp{Term: 1, ClockMs: time.Since(w.began).Milliseconds(), WallMs: time.Now().UnixMilli()}
-	w.s, d = w.s.Apply(fsm.Position{Index: w.s.Index() + 1, Term: 1}, c)
+	b := w.s.Begin()
+	d = b.Apply(fsm.Position{Index: w.s.Index() + 1, Term: 1}, c)
+	w.s, w.changes = b.State(), append(w.changes, b.Changes()...)
 	return d
 }
 
@@ -122,6 +129,9 @@ func (w *world) pass(d time.Duration) {
 			time.Sleep(pause)
 			return
 		}
+		if w.keeper != nil && w.keeper.DueAt().After(time.Now()) {
+			pause = min(pause, time.Until(w.keeper.DueAt()))
+		}
 		if deadlineMs, found := w.s.NextDeadline(); found {
 			pause = min(pause, time.Duration(deadlineMs)*time.Millisecond-time.Since(w.began))
 		}
@@ -132,6 +142,7 @@ func (w *world) pass(d time.Duration) {
 				w.renewLease(l)
 			}
 		}
+		w.keepRecords()
 	}
 }
 
@@ -175,6 +186,12 @@ func (w *world) put(s *step) {
 	_, txn.Rollback = s.take("rollback")
 	if id, given := s.take("part-of"); given {
 		r.PartOf = uint64(w.number(id))
+	}
+	if _, isUrgent := s.take("now"); isUrgent {
+		r.PartOf = history.UrgentID(r.ID)
+	}
+	if trees := w.s.TreesToCheck(txn); len(trees) > 0 {
+		r.TreeSum = w.s.TreeSum(trees)
 	}
 	var own []*lease
 	for key := range fsm.Writes(txn) {

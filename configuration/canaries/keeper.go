@@ -1,0 +1,251 @@
+package canaries
+
+import (
+	"bytes"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+const (
+	// watchInterval is how often time alone may change a record with a trial.
+	watchInterval = time.Second
+	// retryInterval follows a record that can't be stored.
+	retryInterval = 10 * time.Second
+	// keepIdleFor is how long a record outlives the last report of its service, unless a write still fails.
+	keepIdleFor = 24 * time.Hour
+	// MaxRecords limits the records of one principal, because any order of layers is another service.
+	MaxRecords = 10_000
+)
+
+// Keeper makes the leader's decisions. It remembers nothing that the next leader would need. Only one goroutine may
+// use it.
+type Keeper struct {
+	Index *Index
+	Since time.Time // of the leader's election
+
+	roster roster
+	seen   map[Service]*attention
+}
+
+// attention says when a service must be looked at again.
+type attention struct {
+	layers   []string
+	after    uint64    // all writes up to this revision are released
+	revision uint64    // of the state of the last look
+	dueAt    time.Time // even if nothing changes
+	problem  error     // why its record can't be stored; nil if nothing is known
+}
+
+// Writer is a principal in whose name the leader can write a record below level 8.
+type Writer struct {
+	Principal string
+	Issued    int64 // it passes like a certificate from this time
+	IsPerson  bool  // who has signed in, so that it can't
+}
+
+func writerOf(v *fsm.Value) Writer { return Writer{v.Author, v.WallMs, v.Person != ""} }
+
+// Update is the next value of a record.
+type Update struct {
+	fsm.KeptRecord
+	Service Service
+	Writer  Writer
+}
+
+var (
+	errReportsRefused = errors.New("a quota refuses the reports of its consumers")
+	errTooManyRecords = errors.New("its principal has too many services")
+	errTooLarge       = errors.New("it would be too large")
+)
+
+// Plan returns the records that must change. Store them before the next call, and call Refused for those that the
+// store refuses.
+func (k *Keeper) Plan(s *fsm.State, now time.Time) (updates []Update) {
+	k.roster.keepsEnded = true
+	k.roster.catchUp(s, k.Index.Recent)
+	if k.seen == nil {
+		k.seen = map[Service]*attention{}
+	}
+	maps.DeleteFunc(k.seen, func(service Service, _ *attention) bool { return k.roster.services[service] == nil })
+	var due []Service
+	records := map[string]int{} // by principal
+	for service, t := range k.roster.services {
+		if k.seen[service] == nil {
+			k.seen[service] = &attention{layers: service.Layers(), after: s.Revision()}
+		}
+		if t.hasRecord {
+			records[service.sender]++
+		}
+		if k.isDue(s, k.seen[service], t, now) {
+			due = append(due, service)
+		}
+	}
+	for _, service := range due {
+		if u, isNeeded := k.plan(s, service, k.roster.take(service), records, now); isNeeded {
+			updates = append(updates, u)
+		}
+	}
+	return updates
+}
+
+func (k *Keeper) isDue(s *fsm.State, a *attention, t *team, now time.Time) bool {
+	switch {
+	case a.problem != nil:
+		return !now.Before(a.dueAt)
+	case t.changed > a.revision, !now.Before(a.dueAt):
+		return true
+	}
+	ofLayers, control := k.Index.stamps(s, a.layers, a.after)
+	return max(ofLayers, control) > a.revision
+}
+
+// plan looks at one service.
+func (k *Keeper) plan(s *fsm.State, service Service, members []*member, records map[string]int, now time.Time) (Update, bool) {
+	a, u := k.seen[service], Update{Service: service, KeptRecord: fsm.KeptRecord{Key: service.RecordKey()}}
+	e := s.Entry(u.Key)
+	if e != nil && !e.Now.Deleted {
+		u.If, u.Writer = e.Now.Revision, writerOf(e.Now)
+	}
+	var reporter *member
+	for _, m := range members {
+		if !m.hasEnded && (reporter == nil || m.written > reporter.written) {
+			reporter, u.Writer = m, m.writer
+		}
+	}
+	a.revision = s.Revision()
+	if a.problem != nil && u.If != 0 { // nodes would keep waiting for a record that stands still
+		a.dueAt = now.Add(retryInterval)
+		return u, true
+	}
+	a.problem, a.dueAt = nil, now.Add(time.Hour)
+
+	r := readRecord(s, e)
+	switch {
+	case r != nil:
+	case reporter == nil:
+		return u, u.If != 0
+	case u.If == 0 && records[service.sender] >= MaxRecords:
+		a.refuse(errTooManyRecords, now)
+		return u, false
+	default:
+		r = k.Index.firstRecord(s, service, members, now)
+		records[service.sender]++
+	}
+	k.Index.advance(s, r, withCanaries(s, r, members), clock{now, k.Since})
+	if r.IdleMs != 0 && now.Sub(time.UnixMilli(r.IdleMs)) >= keepIdleFor && !r.hasFailure() {
+		return u, true
+	}
+	a.after = max(r.Released.complete(), restoreOf(s))
+	if len(r.Trials) > 0 && r.IdleMs == 0 {
+		a.dueAt = now.Add(watchInterval)
+	}
+	value := r.encode()
+	switch {
+	case reporter != nil && (len(r.Trials) > 0 || u.If == 0) && refusesReports(s, service.reports()+reporter.id):
+		a.refuse(errReportsRefused, now) // no canary could say that it has passed
+	case len(value) > fsm.MaxKeptRecordBytes:
+		a.refuse(errTooLarge, now)
+	default:
+		u.Value = value
+		return u, u.If == 0 || !bytes.Equal(value, e.Now.Data)
+	}
+	return u, u.If != 0
+}
+
+// withCanaries adds the last reports of the canaries that have ended.
+func withCanaries(s *fsm.State, r *record, members []*member) []*member {
+	for _, t := range r.Trials {
+		if slices.ContainsFunc(members, func(m *member) bool { return m.id == t.Report }) {
+			continue
+		}
+		if m, service, ok := readMember(s, s.Entry(r.service().reports()+t.Report)); ok && service == r.service() {
+			members = append(members, m)
+		}
+	}
+	return members
+}
+
+func (a *attention) refuse(why error, now time.Time) {
+	a.problem, a.dueAt = why, now.Add(retryInterval)
+}
+
+// Refused notes that an update can't be stored. The next Plan deletes the old record, and a later one tries again.
+func (k *Keeper) Refused(u Update, why error, now time.Time) {
+	a := k.seen[u.Service]
+	if a.refuse(why, now); u.If != 0 && u.Value != nil {
+		a.dueAt = now
+	}
+}
+
+// Repeat makes the next Plan look at some services again, because their updates may be lost.
+func (k *Keeper) Repeat(updates []Update, now time.Time) {
+	for _, u := range updates {
+		k.seen[u.Service].dueAt = now
+	}
+}
+
+// Command returns what stores some updates. Below level 8, that is one write in the name of the service's principal,
+// and needs a request ID.
+func Command(level uint64, requestID string, updates []Update) *fsm.Command {
+	if level >= fsm.Level8 {
+		op := new(fsm.KeepRecords)
+		for _, u := range updates {
+			op.Records = append(op.Records, u.KeptRecord)
+		}
+		return fsm.NewCommand(fsm.Request{}, op)
+	}
+	u := updates[0]
+	request := fsm.Request{ID: requestID, Author: u.Writer.Principal, Issued: u.Writer.Issued}
+	unchanged := fsm.Condition{Revision: u.If, Absent: u.If == 0}
+	if u.Value == nil {
+		return fsm.NewCommand(request, &fsm.Delete{Key: u.Key, If: unchanged})
+	}
+	return fsm.NewCommand(request, &fsm.Put{Key: u.Key, Value: u.Value, ContentType: wire.TypeJSON, If: unchanged})
+}
+
+// Problem returns a service whose record can't be stored, why, and how many such services there are.
+func (k *Keeper) Problem() (worst Service, count int, why error) {
+	for service, a := range k.seen {
+		if a.problem == nil {
+			continue
+		}
+		if count++; why == nil || service.layers < worst.layers {
+			worst, why = service, a.problem
+		}
+	}
+	return worst, count, why
+}
+
+// DueAt returns when Plan may have work although no key has changed. It is zero without any service.
+func (k *Keeper) DueAt() (at time.Time) {
+	for _, a := range k.seen {
+		if at.IsZero() || a.dueAt.Before(at) {
+			at = a.dueAt
+		}
+	}
+	return at
+}
+
+// Folders returns the prefixes under which a write may give Plan work, apart from wire.RolloutPrefix.
+func (k *Keeper) Folders() (folders []string) {
+	known := map[string]bool{}
+	for _, a := range k.seen {
+		for _, layer := range a.layers {
+			known[topFolder(layer)] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(known))
+}
+
+func topFolder(layer string) string {
+	if slash := strings.IndexByte(layer, '/'); slash >= 0 {
+		return layer[:slash+1]
+	}
+	return layer
+}

@@ -1,0 +1,135 @@
+package canaries
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/json"
+	"slices"
+
+	"github.com/fencekv/fencekv/fsm"
+)
+
+// record is what the leader has decided about a service. Whoever has the right rollout can read it, and erase doesn't
+// reach it. So it has no value, no name of a key, and no text of a consumer.
+//
+// It is stored data. A field may be added, but none may change its meaning.
+type record struct {
+	Sender string   `json:"sender,omitempty"`
+	Layers []string `json:"layers"`
+
+	// Released only grows. It lacks the change of a rollout until that is done, because it may be undone.
+	Released version `json:"released"`
+
+	Trials   []trial `json:"trials,omitempty"`   // of the first and the second canary
+	Replaced bool    `json:"replaced,omitempty"` // one of them has passed from its canary to a running instance
+
+	Down   bool  `json:"down,omitempty"`   // the released values fail, or have never worked, and nobody is healthy
+	IdleMs int64 `json:"idleMs,omitempty"` // since when no instance runs; 0 while one does
+}
+
+// trial is the place of a canary.
+type trial struct {
+	Report  string  `json:"report,omitempty"` // the ID that ends the key of the canary's report; empty if there was none
+	Values  version `json:"values"`           // that the canary gets
+	SinceMs int64   `json:"sinceMs"`          // when it got the place
+
+	// Rests says that it has refused Values, and gets the released ones, or it would lack all later writes too.
+	Rests bool `json:"rests,omitempty"`
+
+	Failure   *failure   `json:"failed,omitempty"`
+	Departure *departure `json:"departed,omitempty"` // nil while the canary runs
+}
+
+// failure outlasts the canary that has met it. It ends when the trial does.
+type failure struct {
+	UpTo uint64 `json:"upTo"` // the writes of the trial up to this revision are the failed ones
+	AtMs int64  `json:"atMs"`
+
+	// Keys has the marks of their keys, because the history may drop those writes. It is empty if there are too many.
+	Keys []uint16 `json:"keys,omitempty"`
+
+	IsReported bool `json:"reported,omitempty"` // a canary has said so, and has not just ended or hung
+	IsCertain  bool `json:"certain,omitempty"`  // it can't be a slow start any more
+}
+
+// departure says how a canary has ended.
+type departure struct {
+	LastReport uint64 `json:"lastReport"` // its revision
+	AtMs       int64  `json:"atMs"`
+	IsOrderly  bool   `json:"orderly,omitempty"`
+}
+
+const maxMarks = 64
+
+// markOf is too short to give the name away. If two keys of a service share it, both count as failed.
+func markOf(key string) uint16 {
+	sum := sha256.Sum256([]byte(key))
+	return binary.BigEndian.Uint16(sum[:])
+}
+
+func (f *failure) suspects(key string) bool {
+	return f != nil && (len(f.Keys) == 0 || slices.Contains(f.Keys, markOf(key)))
+}
+
+// suspects reports whether a failed write may be one of key.
+func (r *record) suspects(key string) bool {
+	return slices.ContainsFunc(r.Trials, func(t trial) bool { return t.Failure.suspects(key) })
+}
+
+func (r *record) hasFailure() bool {
+	return slices.ContainsFunc(r.Trials, func(t trial) bool { return t.Failure != nil })
+}
+
+// These spare decoding most records.
+func mayHaveTrial(v *fsm.Value) bool   { return bytes.Contains(v.Data, []byte(`"trials"`)) }
+func mayHaveFailure(v *fsm.Value) bool { return bytes.Contains(v.Data, []byte(`"failed"`)) }
+
+// trialOf returns the trial whose values a process gets, or nil. One that has both places gets those of the second.
+func (r *record) trialOf(id string) *trial {
+	for n := range slices.Backward(r.Trials) {
+		if r.Trials[n].Report == id && id != "" {
+			return &r.Trials[n]
+		}
+	}
+	return nil
+}
+
+func (r *record) service() Service { return newService(r.Sender, r.Layers) }
+
+func (r *record) encode() []byte {
+	value, _ := json.Marshal(r) // it has only texts and numbers
+	return value
+}
+
+// decodeRecord returns nil unless e, which may be nil, has the record that belongs at its key.
+func decodeRecord(e *fsm.Entry) *record {
+	if e == nil || e.Now.Deleted {
+		return nil
+	}
+	var r record
+	if json.Unmarshal(e.Now.Data, &r) != nil || len(r.Layers) > maxLayers || len(r.Trials) > 2 || r.service().RecordKey() != e.Key {
+		return nil
+	}
+	r.Released = r.Released.union() // below level 8, a client may have written anything
+	for n := range r.Trials {
+		r.Trials[n].Values = r.Trials[n].Values.union()
+	}
+	return &r
+}
+
+// readRecord is decodeRecord without the records from before a restore, whose revisions describe the past.
+func readRecord(s *fsm.State, e *fsm.Entry) *record {
+	if e == nil || e.Now.Revision <= restoreOf(s) {
+		return nil
+	}
+	return decodeRecord(e)
+}
+
+// restoreOf returns the revision of the last restore, or 0.
+func restoreOf(s *fsm.State) uint64 {
+	if _, restore := s.Floor(); restore != nil {
+		return restore.Revision
+	}
+	return 0
+}
