@@ -9,7 +9,9 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"path"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -95,10 +97,12 @@ func isHeld(lease *client.Lease) bool { return lease != nil && lease.Context().E
 // queueFor returns the queue of the instances that are about to get some values. All that aren't canaries share one,
 // so that frequent changes don't change their order. Canaries share one if they have the same values, as in a stage.
 func (t *turns) queueFor(values *client.Tree) string {
+	folder, number := path.Split(t.lock) // the right rollout covers only names that end in a number
+	queue := strings.TrimSuffix(folder, "/") + "-queue"
 	if values.Canary {
-		return t.lock + "-queue-" + lastingID(values)[:8]
+		queue += "-" + lastingID(values)[:8]
 	}
-	return t.lock + "-queue"
+	return queue + "/" + number
 }
 
 // request starts to wait for a turn with the newest values, unless this process is waiting already or has it.

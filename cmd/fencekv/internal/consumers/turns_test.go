@@ -41,14 +41,14 @@ func TestTurns(t *testing.T) {
 		}
 		lock := func(name string) wire.LockDetail {
 			var d wire.LockDetail
-			readJSON(t, server.Client(), wire.RouteLocks+"/rollouts/app/web/"+name, &d)
+			readJSON(t, server.Client(), wire.RouteLocks+"/rollouts/app/"+name, &d)
 			return d
 		}
 		awaitWaiters := func(count int) {
 			t.Helper()
-			for begun := time.Now(); len(lock("1-queue").Waiters) != count; time.Sleep(5 * time.Millisecond) {
+			for begun := time.Now(); len(lock("web-queue/1").Waiters) != count; time.Sleep(5 * time.Millisecond) {
 				if time.Since(begun) > patience {
-					t.Fatalf("waiters: %+v, want %d", lock("1-queue").Waiters, count)
+					t.Fatalf("waiters: %+v, want %d", lock("web-queue/1").Waiters, count)
 				}
 			}
 		}
@@ -84,7 +84,7 @@ func TestTurns(t *testing.T) {
 		third.request(&client.Tree{})
 		await(third)
 		third.close()
-		for _, name := range []string{"1", "1-queue"} {
+		for _, name := range []string{"web/1", "web-queue/1"} {
 			if d := lock(name); d.Held {
 				t.Errorf("%s holds the lock %s after close", d.Holder, name)
 			}
