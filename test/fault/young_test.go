@@ -47,7 +47,10 @@ func growUp(t *testing.T) []fsm.Kind {
 	defer y.ended.Store(true)
 	y.startTeams(&workers)
 	y.step(fsm.KindRaise, y.finalize)
-	y.withLastingLeader(func() { y.step(fsm.KindSetPresence, func() { y.hangUp("absent") }) })
+	y.withLastingLeader(func() {
+		y.step(fsm.KindSetPresence, func() { y.hangUp("absent") })
+		y.step(fsm.KindKeepRecords, y.awaitCanaryRecord)
+	})
 	restarted := y.restartAll(func(*harness.Node) {})
 	y.step(fsm.KindAdvanceTokens, func() { y.checkTokenAfter(restarted, "advanced") })
 	return y.seen
@@ -164,6 +167,22 @@ func (y *young) finalize() {
 	y.ask("POST", wire.RouteFinalize, nil, nil, http.StatusOK)
 	y.ask("PUT", path, nil, policy, http.StatusOK)
 	y.awaitAll("to reach the new level", func(s wire.Status) bool { return s.Level == fsm.KnownLevel() })
+}
+
+// awaitCanaryRecord reports as a consumer, and checks that the leader begins a record for its service.
+func (y *young) awaitCanaryRecord() {
+	const layer = "service/"
+	revision := harness.Decode[wire.List](y.t, y.ask("GET", "/v1/kv?prefix="+layer, nil, nil, http.StatusOK)).StoreRevision
+	report, _ := json.Marshal(wire.ConsumerReport{ // it has only texts and numbers
+		Name: "young", Prefixes: []string{layer}, State: wire.ConsumerHealthy, Stages: true,
+		Revision: revision, Running: revision, Tried: &wire.Tried{Revision: revision},
+	})
+	put := map[string]any{"holder": "young", "ttlMs": time.Hour.Milliseconds(), "replace": true, "value": string(report)}
+	y.ask("POST", wire.RouteAcquire+wire.RolloutPrefix+layer+wire.ConsumerInfix+"1", nil, put, http.StatusOK, http.StatusCreated)
+	y.await("the record of a service", func() bool {
+		a := y.ask("GET", "/v1/kv?prefix="+wire.RolloutPrefix+layer+wire.CanaryRecordInfix, nil, nil, http.StatusOK)
+		return len(harness.Decode[wire.List](y.t, a).Keys) == 1
+	})
 }
 
 // checkTokenAfter checks that tokens have moved up to what the wall clock showed at a time.
