@@ -108,6 +108,7 @@ func TestBackupsAfterTotalLoss(t *testing.T) {
 
 	s.bootstrap("new")
 	s.at(2, "old@1", "backup", "unrestored")
+	s.apply("", &fsm.KeepRecords{Records: []fsm.KeptRecord{{Key: "rollouts/app/canary@records/1", Value: []byte("{}")}}})
 	s.at(100, "old@1", "backup", "unrestored")
 	if last := s.status.Load().Last; s.copies > 0 || !last.IsZero() {
 		t.Fatalf("the new cluster has copied %d files, and claims a backup at %s", s.copies, last)

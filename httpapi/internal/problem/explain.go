@@ -138,9 +138,9 @@ func canaryRecordReason(d *fsm.Decision) string {
 	const what = "%q is a record of the values that a canary has released, "
 	switch {
 	case d.Right == 0:
-		return fmt.Sprintf(what+"which only the cluster writes. No right allows it, so leave this key out", d.Key)
+		return fmt.Sprintf(what+"which only the cluster writes. Use another key, because no right allows this", d.Key)
 	case isReportOfAnother(d):
-		return fmt.Sprintf(what+"which only an administrator of its tree may delete. The cluster deletes it after its service has gone", d.Key)
+		return fmt.Sprintf(what+"which only an administrator of its tree may delete. Wait until its service has gone, and the cluster deletes it", d.Key)
 	}
 	return ""
 }
