@@ -39,6 +39,14 @@ func onResource(right fsm.Right) needs {
 	}
 }
 
+// onRollout is for the prefix in the path. Whoever may make an urgent write must also be able to wait for it.
+func onRollout(c *call.Call) ([]fsm.Need, error) {
+	if c.Query.Has("write") {
+		return onResource(fsm.RightRead | fsm.RightRollout)(c)
+	}
+	return onResource(fsm.RightRead)(c)
+}
+
 // onAccessToResource is for whoever manages access, and asks about the resource in the path.
 func onAccessToResource(c *call.Call) ([]fsm.Need, error) {
 	_, err := c.Resource()

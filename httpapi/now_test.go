@@ -109,5 +109,9 @@ func TestChangeNowNeedsTheRightRollout(t *testing.T) {
 
 	grant := fsm.Grant{Prefix: "app/bill/", Rights: fsm.RightWrite | fsm.RightRollout}
 	g.change(&fsm.ChangeAccess{Principals: []fsm.Principal{{Name: "bill", Grants: []fsm.Grant{grant}}}})
-	g.as("bill", "PUT", "/v1/kv/app/bill/deep/a", "2", urgently).is(201, wire.Applied)
+	w := decode[wire.Written](g.as("bill", "PUT", "/v1/kv/app/bill/deep/a", "2", urgently).is(201, wire.Applied))
+	progress := "/v1/rollouts/app/bill/deep/a?write=" + wire.FormatNumber(w.Revision)
+	equal(t, "state", wire.WriteUnwatched, decode[wire.WriteProgress](g.as("bill", "GET", progress, "").is(200, "")).State)
+	g.as("web", "GET", progress, "").fails(wire.CodeForbidden)
+	g.as("bill", "GET", "/v1/rollouts/app/bill/", "").fails(wire.CodeForbidden)
 }

@@ -220,7 +220,7 @@ func (g groups) routes() []route {
 		}},
 		{"/v1/rollouts/", anySegments, []endpoint{
 			{
-				method: "GET", serve: g.keys.GetRollout, needs: onResource(fsm.RightRead), traits: call.Ordinary,
+				method: "GET", serve: g.keys.GetRollout, needs: onRollout, traits: call.Ordinary,
 				params: []string{"limit", "consistency", "stages", "write"},
 			},
 		}},

@@ -39,12 +39,12 @@ func TestCanaryLeadsBack(t *testing.T) {
 	})
 }
 
-// If this fails, status offers only accept when it can't tell which of two writes is bad.
-func TestUnclearCanaryLeadsToHistory(t *testing.T) {
-	afterBadPut(t, func(w *world, _ *fleetChange) {
+// If this fails, the advised rollback takes a colleague's harmless write back too.
+func TestAdviceSparesALaterWrite(t *testing.T) {
+	afterBadPut(t, func(w *world, bad *fleetChange) {
 		w.expectOutput("put cfg/web/later 1", 0)
 		w.pass(2 * healthyWithin)
-		w.expectOutput("rollout status cfg/web/", wire.ExitRollout, "No undo is advised", "fencekv history cfg/web/")
+		w.expectOutput("rollout status cfg/web/", wire.ExitRollout, fmt.Sprint("fencekv rollback cfg/web/ --only ", bad.revision, "\n"), "--now")
 	})
 }
 

@@ -37,6 +37,6 @@ func TestStatusFailsForLostCanary(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		stop()
 		time.Sleep(30 * time.Second)
-		s.fencekv("rollout status app/"+s.asAdmin, "", wire.ExitRollout, `(?s)within five minutes.*fencekv rollback app/ --only \d+.*rollout accept`)
+		s.fencekv("rollout status app/"+s.asAdmin, "", wire.ExitRollout, `(?s)has ended before it was healthy.*fencekv rollback app/ --only \d+.*rollout accept`)
 	})
 }

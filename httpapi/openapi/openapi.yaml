@@ -1426,7 +1426,8 @@ paths:
       tags: [evidence]
       summary: Show which consumers run the keys under a prefix
       x-handler: keys.GetRollout
-      x-needs: onResource(read)
+      x-needs: onRollout
+      x-rights: "`read`. For the progress of a write, `rollout` is enough"
       x-traits: [Ordinary]
       x-values: false
       description: >-
@@ -1445,7 +1446,7 @@ paths:
           in: query
           description: >-
             The revision of a write. The response then says only which consumers have that write,
-            and the resource may also be its key.
+            and the resource may also be its key. The right `rollout` is enough for that.
           schema: {type: integer, format: int64}
       responses:
         '200':

@@ -9,8 +9,21 @@ import (
 // HasFailed reports whether the canary has refused its keys, is sick, or has ended. A few failed checks are not enough.
 func (c *Canary) HasFailed() bool { return c.State == ConsumerRefused || c.State == ConsumerLost }
 
+// IsAbout reports whether a cause explains the failure of a canary.
+func (c *Cause) IsAbout(canary Canary) bool {
+	isTried := func(s SuspectChange) bool {
+		return slices.ContainsFunc(canary.Keys, func(k CanaryKey) bool { return slices.Contains(k.Writes, s.Revision) })
+	}
+	return c.First.Name == canary.Name || slices.ContainsFunc(c.Suspects, isTried)
+}
+
+const (
+	maxListedWrites = 64  // in a CanaryKey
+	maxUndone       = 100 // revisions of one Rollback
+)
+
 // UndoOf returns the rollbacks that take back the writes of the canaries' keys, and so lead to the released values.
-// It returns nil if that is impossible, because a released value is gone.
+// It returns nil if that is impossible, because a released value is gone, or the writes are too many.
 func UndoOf(canaries ...Canary) (all []Undo) {
 	byFolder := map[string][]uint64{}
 	for _, c := range canaries {
@@ -19,7 +32,7 @@ func UndoOf(canaries ...Canary) (all []Undo) {
 			if c.MoreKeys > 0 && strings.HasPrefix(k.Key, c.Prefix) && c.Prefix != "" {
 				folder = c.Prefix // the same writes may have changed keys in other folders
 			}
-			if k.Gone || folder == "" {
+			if k.Gone || len(k.Writes) >= maxListedWrites || folder == "" {
 				return nil
 			}
 			byFolder[folder] = append(byFolder[folder], k.Writes...)
@@ -37,6 +50,9 @@ func UndoOf(canaries ...Canary) (all []Undo) {
 	}
 	for i := range all {
 		all[i].Only = slices.Compact(slices.Sorted(slices.Values(all[i].Only)))
+		if len(all[i].Only) > maxUndone {
+			return nil
+		}
 	}
 	return all
 }

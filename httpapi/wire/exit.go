@@ -11,5 +11,5 @@ const (
 	ExitLockHeld         = 6 // somebody else has the lock, or the wait is over
 	ExitUnknown          = 7 // the request may or may not have taken effect
 	ExitWarning          = 8 // fencekv doctor has warnings, but no check fails
-	ExitRollout          = 9 // the consumers have refused a change, or its rollout is stuck
+	ExitRollout          = 9 // the consumers have refused a change, its rollout is stuck, or they lack an urgent write
 )

@@ -46,8 +46,13 @@ func checkChanges(c *Check, f *facts) string {
 			result = Warn
 		}
 		for _, prefix := range slices.Sorted(maps.Keys(waiting)) {
-			add(result, "Run %s. It names the canary, and says how to take the write back, or to give it to all if it is good.",
-				"The canary of %q has failed. Consumers that wait with their previous values: %d.", prefix, waiting[prefix])
+			const advice = "Run %s. It names the canary, and says how to take the write back, or to give it to all if it is good. " +
+				"A kill switch gets past it with `fencekv put --now`."
+			if waiting[prefix] == 0 {
+				add(result, advice, "The canary of %q has failed.", prefix)
+				continue
+			}
+			add(result, advice, "The canary of %q has failed. Consumers that wait with their previous values: %d.", prefix, waiting[prefix])
 		}
 	}
 	for _, prefix := range slices.Sorted(maps.Keys(refused)) {

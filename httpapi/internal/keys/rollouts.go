@@ -37,6 +37,7 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 	q := h.CompleteQuery(c.Context(), state, c.Who, rollouts.Query{Prefix: prefix, Limit: limit, Stages: stages})
 	status := q.Status(state)
 	canaries.AddToStatus(state, status, q.Now, q.MayRead)
+	rollouts.AdviseReleased(status.Causes, status.Canaries)
 	list := call.JsonList{Call: c}
 	for _, consumer := range status.Consumers {
 		if err := list.Add(consumer); err != nil {
@@ -140,6 +141,11 @@ func (h *Handlers) ListRollouts(w http.ResponseWriter, c *call.Call) error {
 	page.Unseen, page.MoreUnseen = h.Unseen.List(state, c.Who, "")
 	page.Trees, page.MoreTrees = trees[:min(limit, len(trees))], int64(max(0, len(trees)-limit))
 	canaries.AddToTrees(state, page.Trees, h.Access.Clock.Now(), mayRead)
+	var allCanaries []wire.Canary
+	for _, t := range page.Trees {
+		allCanaries = append(allCanaries, t.Canaries...)
+	}
+	rollouts.AdviseReleased(page.Causes, allCanaries)
 	if err := list.Reserve(list.Bytes + len(call.AppendJSON(nil, page))); err != nil {
 		return err
 	}

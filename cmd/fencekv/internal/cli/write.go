@@ -23,11 +23,35 @@ type WriteFlags struct {
 	Reason      string
 	noLock      bool
 	Wait        time.Duration
+	Now         bool
+
+	Stored *StoredWrite // nil until the command has written something
 
 	Summary func(wire.Written) term.Sheet // if set, it replaces the table of the result
 
 	Before func(context.Context, *Caller) error            // if set, it runs before the lock is taken
 	After  func(context.Context, *Caller, *client.Written) // if set, it runs when the result is printed
+}
+
+// StoredWrite is a write for whose consumers a command may wait.
+type StoredWrite struct {
+	wire.Receipt
+	Caller   *Caller
+	Name     string // its key, or a prefix with its keys
+	Urgently string // the command that makes the same write with --now; empty if it can't be repeated
+}
+
+// SetStored notes that the command has written a key, or keys under a prefix.
+func (f *WriteFlags) SetStored(c *Caller, name string, r wire.Receipt) {
+	f.Stored = &StoredWrite{Receipt: r, Caller: c, Name: name}
+}
+
+// Urgency returns the option of --now, if that is given.
+func (f *WriteFlags) Urgency() []client.WriteOption {
+	if !f.Now {
+		return nil
+	}
+	return []client.WriteOption{client.Now()}
 }
 
 // DefineRequest defines the flags that txn has, too.
@@ -83,7 +107,7 @@ func (f *WriteFlags) Options(cmd *cobra.Command, token uint64) ([]client.WriteOp
 	if f.ifRevision != 0 {
 		options = append(options, client.If(client.AtRevision(f.ifRevision)))
 	}
-	return options, nil
+	return append(options, f.Urgency()...), nil
 }
 
 // Condition returns the condition of --if-revision, if there is one.
@@ -138,6 +162,7 @@ func (a *App) Write(cmd *cobra.Command, key, bodyArg string, f *WriteFlags, writ
 	if err != nil {
 		return err
 	}
+	f.SetStored(c, key, w.Receipt)
 	if f.After != nil {
 		defer f.After(cmd.Context(), c, w)
 	}

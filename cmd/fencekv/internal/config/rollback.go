@@ -32,7 +32,8 @@ After a rollback, an undo or an abort, the previous version is the bad one, so
 you must name the version.
 
 This is a new write with the same rules as put, so the history keeps both. It is
-refused if somebody else writes the key at the same time.
+refused if somebody else writes the key at the same time. Every rollback accepts
+--now, and waits for consumers like put.
 
 Every rollback warns if a value was undone in a rollout, or was overwritten
 before its rollout had finished. At a terminal, you can then still stop it.
@@ -120,7 +121,7 @@ value is no longer kept, or if the tree changes meanwhile.`,
 				return term.Sheet{Head: []string{"key", "version", "rolled back to"}, Rows: [][]string{{key, cli.VersionName(w.Version), cli.VersionName(to.Version)}}}
 			}
 			back := keyRollback{key: key, value: e.Value, current: current, to: to, now: h.ValueMeta, condition: client.AtRevision(expected), numbered: cmd.Flags().Changed("sequence")}
-			warning := rollbackWarning{app: a}
+			warning := rollbackWarning{app: a, isUrgent: f.Now}
 			if wrote == 0 { // otherwise this only repeats a request that has taken effect
 				warning.values = plans.FailedValuesOfVersion(h, to)
 			}
@@ -133,6 +134,7 @@ value is no longer kept, or if the tree changes meanwhile.`,
 		},
 	}
 	f.Define(cmd)
+	trees.AwaitConsumers(a, cmd, &f)
 	treeFlags.DefineFull(cmd)
 	cmd.Flags().BoolVar(&treeFlags.Dry, "dry-run", false, "only show what would change under PREFIX/")
 	cmd.Flags().StringSliceVar(&only, "only", nil, "roll back just the changes of these `revisions` under PREFIX/, such as 12 or 12,15")

@@ -103,7 +103,7 @@ func (r *treeRollback) run(ctx context.Context) error {
 	if plan.Parts > 1 && r.app.Flags.Output != cli.AsJSON {
 		cli.Notef(r.app, "It takes %d transactions, so readers can see a part of the keys.\nIf it is interrupted, run it again.\n", plan.Parts)
 	}
-	warning := rollbackWarning{r.app, plans.FailedValuesOfRollback(plan)}
+	warning := rollbackWarning{r.app, plans.FailedValuesOfRollback(plan), r.write.Now}
 	if r.flags.Dry || len(plan.Keys) == 0 {
 		held.Print(r.app)
 		warning.print()
@@ -130,6 +130,7 @@ func (r *treeRollback) options(more ...client.WriteOption) []client.WriteOption 
 	if r.only != nil {
 		more = append(more, client.Only(r.only...))
 	}
+	more = append(more, r.write.Urgency()...)
 	return append(more, client.Reason(r.write.Reason))
 }
 
@@ -148,6 +149,7 @@ func (r *treeRollback) findEarlierTry(ctx context.Context) (bool, error) {
 		return false, errors.New("this request ID belongs to a change that is no rollback\nUse another ID. Nothing was changed")
 	case i >= 0:
 		cli.Notef(r.app, "this request has already rolled back %s, at revision %d\n", term.Printable(r.prefix), since.Changes[i].Revision)
+		r.write.SetStored(r.caller, r.prefix, wire.Receipt{Revision: since.Changes[i].Revision, Now: since.Changes[i].Now, Replayed: true})
 		return true, r.showNothing()
 	case len(since.Changes) == 1 && since.Changes[0].Rollback && since.Changes[0].Parts > 0:
 		// The first try may have been interrupted. The store knows whether these parts are its own.
@@ -277,6 +279,7 @@ func (r *treeRollback) commit(ctx context.Context, plan *client.RollbackPlan, re
 		}
 	}
 	if err == nil {
+		r.write.SetStored(r.caller, r.prefix, done.Receipt)
 		fmt.Fprintf(r.app.Stderr, "%s rolled back, at revision %d\n", term.CountOf(len(plan.Keys), "key"), done.Revision)
 	}
 	return err
@@ -284,11 +287,12 @@ func (r *treeRollback) commit(ctx context.Context, plan *client.RollbackPlan, re
 
 // suggestRest returns the command that finishes an interrupted rollback.
 func (r *treeRollback) suggestRest(plan *client.RollbackPlan) string {
+	command := "rollback" + term.Mark(r.write.Now, " --now")
 	if r.only != nil {
-		return r.app.Flags.Suggest("rollback --only "+trees.JoinRevisions(r.only), r.prefix)
+		return r.app.Flags.Suggest(command+" --only "+trees.JoinRevisions(r.only), r.prefix)
 	}
 	if plan.To == 0 {
-		return r.app.Flags.Suggest("rollback", r.prefix)
+		return r.app.Flags.Suggest(command, r.prefix)
 	}
-	return r.app.Flags.Suggest("rollback", r.prefix, wire.FormatNumber(plan.To))
+	return r.app.Flags.Suggest(command, r.prefix, wire.FormatNumber(plan.To))
 }

@@ -13,6 +13,8 @@ import (
 type rollbackWarning struct {
 	app    *cli.App
 	values plans.FailedValues // nothing is printed without any
+
+	isUrgent bool
 }
 
 // around prints the warning and then calls write. A script with -o json gets the warning after a success instead,
@@ -32,7 +34,11 @@ func (w rollbackWarning) around(write func() error) error {
 func (w rollbackWarning) print() {
 	if len(w.values) > 0 {
 		w.values.Note(w.app, "rollback")
-		cli.Notef(w.app, "A rollback has no stages, and nothing undoes it. Only a health check stops it at a canary.\n")
+		spread := "Only a failure of its canary stops it."
+		if w.isUrgent {
+			spread = "With --now, it has no canary either."
+		}
+		cli.Notef(w.app, "A rollback has no stages, and nothing undoes it. %s\n", spread)
 	}
 }
 

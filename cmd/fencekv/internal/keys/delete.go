@@ -14,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 func DeleteCommand(a *cli.App) *cobra.Command {
@@ -22,8 +23,8 @@ func DeleteCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete KEY  |  delete --prefix PREFIX/",
 		Short: "Delete a key, or all keys under a prefix",
-		Long: `Delete a key. It treats tokens and locks like put. The history of a deleted key
-is kept for a day.
+		Long: `Delete a key. It treats tokens, locks and --now like put, and waits for
+consumers in the same way. The history of a deleted key is kept for a day.
 
 With --prefix, delete says how many keys there are and asks first. A script must
 pass --yes. It takes the lock of the prefix, and deletes up to 4,000 keys in
@@ -44,6 +45,7 @@ each transaction. Keys that are added or changed after the question stay.`,
 		},
 	}
 	f.Define(cmd)
+	trees.AwaitConsumers(a, cmd, &f)
 	cmd.Flags().BoolVar(&prefix, "prefix", false, "delete all keys under PREFIX/")
 	return cmd
 }
@@ -67,7 +69,7 @@ func deletePrefix(a *cli.App, cmd *cobra.Command, prefix string, f *cli.WriteFla
 	if err != nil {
 		return err
 	}
-	flags := &plans.Flags{Reason: f.Reason}
+	flags := &plans.Flags{Reason: f.Reason, Options: f.Urgency(), OnPart: func(r wire.Receipt) { f.SetStored(c, prefix, r) }}
 	p, err := plans.PlanDeletion(cmd.Context(), a, c, prefix, flags)
 	if err != nil {
 		return err

@@ -19,6 +19,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/sops"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/text/document"
@@ -45,6 +46,11 @@ A fenced key needs the token of a lock that covers it. Inside fencekv lock, put
 uses the token of that lock. You can also give one with --fence-token. Without
 any, put takes the key's lock for the duration of the write. It refuses with
 --no-lock, after fencekv locks require, and if the token is empty.
+
+Programs that follow the key get the write after a canary has tried it. If you
+type the command, it shows their progress, and Ctrl-C ends only the waiting. A
+script doesn't wait. With --now, all get this write at once, and put waits for
+them. The exit code is then 9 if none has taken it for a minute.
 ` + help.Details + `
 A file that ends in .json, .yaml or .yml is stored with the matching content
 type, unless you give --content-type. Empty input is refused, because the
@@ -57,6 +63,7 @@ unless you give --type string or --content-type. Other text stays exact.
 A key keeps its type if the text fits. Over a boolean, on, off, yes and no are
 booleans, and other words need --type string. See docs/configure/files.md.`,
 		Example: `  fencekv put app/web/rps 100
+  fencekv put app/web/checkout false --now  # a kill switch
   fencekv put app/web/tag 1.10 --type string
   fencekv put app/web/limits @limits.json --reason 'more traffic'
   fencekv put jobs/report done --fence-token "${TOKEN:?}"  # from acquire`,
@@ -107,10 +114,18 @@ booleans, and other words need --type string. See docs/configure/files.md.`,
 			if cmd.Flags().Changed("ttl") {
 				return putWithTTL(a, cmd, p, ifAbsent, *ttl, &f)
 			}
-			return putWithoutTTL(a, cmd, p, ifAbsent, curl, &f)
+			if err := putWithoutTTL(a, cmd, p, ifAbsent, curl, &f); err != nil {
+				return err
+			}
+			// The repeat is another request, and the conditions of this one no longer hold.
+			f.Stored.Urgently = a.Flags.Repeat(args, map[string][]string{
+				"now": {"true"}, "request-id": nil, "request-base": nil, "sequence": nil, "if-absent": nil, "if-revision": nil,
+			})
+			return nil
 		},
 	}
 	f.Define(cmd)
+	trees.AwaitConsumers(a, cmd, &f)
 	ttl = defineTTL(cmd)
 	cli.DefineAllowEmpty(cmd)
 	cmd.Flags().StringVar(&contentType, "content-type", "", "content `type` to store with the value")

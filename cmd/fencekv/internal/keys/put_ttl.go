@@ -53,6 +53,7 @@ func putWithTTL(a *cli.App, cmd *cobra.Command, p *typedPut, ifAbsent bool, ttl 
 		}
 		granted, err := c.PutWithTTL(ctx, p.value.Name, p.value.Data, ttl, append(options, client.ContentType(p.value.ContentType))...)
 		if err == nil {
+			f.SetStored(c, p.value.Name, granted.Receipt)
 			p.warnOfType(cmd.Context(), a, c, granted.Revision, false)
 		}
 		return granted, err

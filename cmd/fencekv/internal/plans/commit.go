@@ -53,7 +53,7 @@ func (p *Plan) Commit(ctx context.Context, a *cli.App, c *client.Client, token u
 		if applied+len(changes) == len(p.Changes) {
 			ops = append(ops, extra...)
 		}
-		options := []client.WriteOption{client.Fence(token), client.Reason(f.Reason), partOf}
+		options := append([]client.WriteOption{client.Fence(token), client.Reason(f.Reason), partOf}, f.Options...)
 		if p.saved != nil {
 			options = append(options, p.saved.options(progress{changes: p.done.changes + applied, revision: cmp.Or(revision, p.done.revision)}, token)...)
 		}
@@ -69,6 +69,9 @@ func (p *Plan) Commit(ctx context.Context, a *cli.App, c *client.Client, token u
 		}
 		applied, revision = applied+len(changes), done.Revision
 		count.Store(int64(applied))
+		if f.OnPart != nil {
+			f.OnPart(done.Receipt)
+		}
 		a.ShowWarnings(done.Warning)
 	}
 	f.NoteHeld(a)

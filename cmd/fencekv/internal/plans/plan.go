@@ -17,6 +17,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treecheck"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // Flags are the flags of diff, apply and import.
@@ -38,6 +39,10 @@ type Flags struct {
 	Wait   time.Duration
 
 	Run runs.Run // only apply has it
+
+	// Only delete has these.
+	Options []client.WriteOption // for each transaction
+	OnPart  func(wire.Receipt)   // is called after each
 }
 
 func (f *Flags) Define(cmd *cobra.Command) {

@@ -2,7 +2,6 @@ package rollout
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,6 +20,8 @@ func describeCanary(c wire.Canary) string {
 	keys, doing := "the change", c.Failure
 	if c.Restored {
 		keys = "the restored keys"
+	} else if c.Second {
+		keys = "later writes, without the failed ones"
 	}
 	switch {
 	case c.Failing:
@@ -29,18 +30,30 @@ func describeCanary(c wire.Canary) string {
 	default:
 		doing = "is trying " + keys
 	}
-	others := "1 other consumer waits, and keeps its values"
-	if c.Waiting != 1 {
-		others = fmt.Sprintf("%d other consumers wait, and keep their values", c.Waiting)
+	text := c.Name + " " + strings.TrimSuffix(doing, ".")
+	switch c.Waiting {
+	case 0:
+		return text
+	case 1:
+		return text + ". 1 other consumer waits, and keeps its values"
 	}
-	return fmt.Sprintf("%s %s. %s", c.Name, strings.TrimSuffix(doing, "."), others)
+	return fmt.Sprintf("%s. %d other consumers wait, and keep their values", text, c.Waiting)
 }
 
 func canaryRows(all []wire.Canary) (rows [][]string) {
 	for _, c := range all {
-		rows = append(rows, []string{"canary", describeCanary(c)})
+		rows = append(rows, []string{term.Mark(c.Second, "second ") + "canary", describeCanary(c)}, []string{"its keys", describeKeys(c)})
 	}
 	return rows
+}
+
+// describeKeys names the keys that a canary tries, or returns "".
+func describeKeys(c wire.Canary) string {
+	var names []string
+	for _, k := range c.Keys {
+		names = append(names, k.Key)
+	}
+	return strings.Join(names, ", ") + term.Mark(len(names) > 0 && c.MoreKeys > 0, fmt.Sprintf(" and %d more", c.MoreKeys))
 }
 
 // describeFailingCanary returns a further clause for a line about consumers, or "".
@@ -51,56 +64,22 @@ func describeFailingCanary(all []wire.Canary) string {
 	return "; the canary " + term.Printable(describeCanary(all[0]))
 }
 
-func isLost(c wire.Canary) bool { return c.State == wire.ConsumerLost }
-
-func explainLostCanary(c *cli.Caller, lost wire.Canary) error {
-	const text = "a canary has ended before it was healthy\nAnother instance tries the values within five minutes, or at the next write"
-	return errors.New(text + adviseTakingBack(c, []wire.Canary{lost}))
+// adviseWaiting returns further lines about the writes that wait for canaries.
+func adviseWaiting(c *cli.Caller, all []wire.Canary) string {
+	advice := trees.AdviseAccepting(c, all)
+	if slices.ContainsFunc(all, func(c wire.Canary) bool { return c.Failing }) {
+		advice += "\nTo give one write to all, such as a kill switch, add --now to put, delete or rollback"
+	}
+	return advice
 }
 
-func isFailing(c wire.Canary) bool { return c.Failing }
-
-// adviseTakingBack returns a further line for each write that waits for a canary.
-func adviseTakingBack(c *cli.Caller, all []wire.Canary) string {
-	var lines []string
-	for _, canary := range all {
-		if canary.Prefix == "" {
-			continue
-		}
-		line := "\nIf the newest write is bad, take it back: " + c.Advise("fencekv rollback %s --only %d", canary.Prefix, canary.Revision)
-		if canary.Restored { // no rollback undoes a restore
-			line = "\n" + trees.AdviseHistory(c, canary.Prefix)
-		}
-		if !slices.Contains(lines, line) {
-			lines = append(lines, line)
-		}
+// explainCanary says why a status fails in which no running consumer refuses its keys.
+func explainCanary(c wire.Canary) string {
+	if c.State == wire.ConsumerLost {
+		return "the canary " + term.Printable(c.Name) + " has ended before it was healthy\n" +
+			"A process that starts after it takes its place, at the earliest after 30 seconds"
 	}
-	return strings.Join(lines, "")
-}
-
-// adviseSearching returns a further line if a canary fails, and no cause has a way back. Otherwise accept would be
-// the only command that status offers.
-func adviseSearching(c *cli.Caller, s *wire.RolloutStatus) string {
-	hasWayBack := func(cause wire.Cause) bool { return len(cause.Undo) > 0 || cause.Rollout != nil }
-	if !slices.ContainsFunc(s.Canaries, isFailing) || len(s.Causes) == 0 || slices.ContainsFunc(s.Causes, hasWayBack) {
-		return ""
-	}
-	return "\n" + trees.AdviseHistory(c, s.Prefix)
-}
-
-// adviseAccepting returns a further line for each write that waits for a canary.
-func adviseAccepting(c *cli.Caller, all []wire.Canary) string {
-	var lines []string
-	for _, canary := range all {
-		line := "\nThe others wait for a change of a prefix that you may not read. Its owner can accept it"
-		if canary.Prefix != "" {
-			line = "\nIf you are sure that the values are good, give them to all: " + trees.EndCommand(c, "accept", canary.Prefix, canary.Revision)
-		}
-		if !slices.Contains(lines, line) {
-			lines = append(lines, line)
-		}
-	}
-	return strings.Join(lines, "")
+	return "the canary " + term.Printable(c.Name) + " has failed with a write that is still in the store"
 }
 
 // awaitedUnder returns the canaries that accept overrules: those of writes under the prefix, unless the caller means
@@ -121,7 +100,7 @@ func acceptWrites(ctx context.Context, a *cli.App, c *cli.Caller, prefix string,
 		revision = max(revision, canary.Revision)
 	}
 	worst := awaited[0] // those that fail come first
-	effect := "The canary " + term.Printable(describeCanary(worst)) + ". If you accept, all get the values of the canary, although it has not passed its check."
+	effect := "The canary " + term.Printable(describeCanary(worst)) + ". If you accept, all get the values of the canary, although it has not passed."
 	if err := cli.Confirm(ctx, a, effect, "Give these values to all consumers?"); err != nil {
 		return err
 	}

@@ -165,7 +165,7 @@ The next write has a canary again.`,
 				return acceptWrites(cmd.Context(), a, c, prefix, awaited)
 			}
 			if err != nil {
-				return fmt.Errorf("%w%s", err, adviseAccepting(c, s.Canaries))
+				return fmt.Errorf("%w%s", err, trees.AdviseAccepting(c, s.Canaries))
 			}
 			if trees.IsUnderWay(s.Rollout) {
 				return acceptRunning(cmd.Context(), a, c, &s)

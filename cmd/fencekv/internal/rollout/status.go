@@ -47,8 +47,9 @@ RUNNING is the last revision with which a consumer was healthy, or the one with
 which it fails its health check. docs/reference/rollouts.md says which changes
 are suspects, and when a rollback is advised.
 
-The exit code is 9 if a consumer has refused or is lost, or a change is stuck
-and no node continues it. With --watch, it is also 9 if the rollout is undone.`,
+The exit code is 9 if a consumer or a canary has refused or is lost, or a change
+is stuck and no node continues it. With --watch, it is also 9 if the rollout is
+undone.`,
 		Example:           "  fencekv rollout status app/web/",
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
@@ -99,6 +100,7 @@ func printStatus(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.Rollout
 		cli.Notef(a, "warning: %s\n", advice)
 	}
 	var err error
+	failed := trees.FailedCanaries(s.Canaries)
 	switch state := changeState(s); {
 	case trees.IsContinued(s.Rollout) && s.Counts.Refused+s.Counts.Lost == 0:
 		cli.Notef(a, "%s\n", trees.AdviseContinued(c, s))
@@ -110,20 +112,20 @@ func printStatus(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.Rollout
 			explainStuck(s), explainNode(s.Rollout), trees.AdviseStuckStatus(ctx, c, s), adviseContinuing(s))
 	case state == wire.RolloutRefused && trees.IsUnderWay(s.Rollout) && rollouts.CountBlamed(s.Counts) > 0:
 		err = errors.New("not all consumers work with the current keys\nThe pipeline is about to undo its change")
-	case state == wire.RolloutRefused:
-		err = fmt.Errorf("not all consumers work with the current keys\n%s%s", trees.AdviseRefusal(ctx, c, s), adviseSearching(c, s))
+	case len(failed) > 0 && s.Counts.Refused+s.Counts.Lost == 0:
+		err = fmt.Errorf("%s\n%s", explainCanary(failed[0]), trees.AdviseRefusal(ctx, c, s))
+	case len(failed) > 0, state == wire.RolloutRefused:
+		err = fmt.Errorf("not all consumers work with the current keys\n%s", trees.AdviseRefusal(ctx, c, s))
 	case state == wire.RolloutStuck:
 		err = fmt.Errorf("the change is stuck: %s made no progress for ten minutes\nRead the logs of those that are marked as lagging",
 			term.CountOf(int(s.Counts.Lagging), "consumer"))
-	case slices.ContainsFunc(s.Canaries, isLost):
-		err = explainLostCanary(c, s.Canaries[slices.IndexFunc(s.Canaries, isLost)])
 	default:
-		if advice := adviseAccepting(c, s.Canaries); advice != "" {
-			cli.Notef(a, "The others follow when the canary passes its health check%s%s\n", adviseTakingBack(c, s.Canaries), advice)
+		if len(s.Canaries) > 0 {
+			cli.Notef(a, "The others follow when the canary passes\n%s%s\n", trees.AdviseReleased(c, s.Canaries), adviseWaiting(c, s.Canaries))
 		}
 		return nil
 	}
-	return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("%w%s", err, adviseAccepting(c, s.Canaries)))
+	return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("%w%s", err, adviseWaiting(c, s.Canaries)))
 }
 
 func explainStuck(s *wire.RolloutStatus) string {
@@ -372,6 +374,9 @@ func listRollouts(ctx context.Context, a *cli.App, c *cli.Caller) error {
 	}
 	for _, t := range all.Trees {
 		isStuck := t.State == wire.RolloutStuck && t.ContinuedBy == ""
+		if len(trees.FailedCanaries(t.Canaries)) > 0 {
+			return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("a canary of %s has failed\n%s", t.Prefix, advice))
+		}
 		if isStuck || t.State == wire.RolloutRefused {
 			return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("the last change of %s is %s\n%s", t.Prefix, t.State, advice))
 		}

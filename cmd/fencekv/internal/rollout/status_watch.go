@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
@@ -27,7 +26,7 @@ func watchStatus(ctx context.Context, a *cli.App, c *cli.Caller, prefix string) 
 	for last := ""; ; {
 		s, err := trees.ReadRollout(ctx, c, prefix, wire.MaxPage)
 		line := cli.WaitingForCluster
-		if err != nil && (last == "" || ctx.Err() != nil || isLasting(err)) {
+		if err != nil && (last == "" || ctx.Err() != nil || trees.IsLasting(err)) {
 			return err
 		}
 		if !rollouts.AwaitsNode(s.Rollout) {
@@ -70,9 +69,4 @@ func watchStatus(ctx context.Context, a *cli.App, c *cli.Caller, prefix string) 
 
 func wasUndone(s *wire.RolloutStatus, token uint64) bool {
 	return s.Rollout != nil && s.Rollout.Token == token && s.Rollout.Phase == wire.PhaseRolledBack
-}
-
-func isLasting(err error) bool {
-	refusal, ok := errors.AsType[*wire.Problem](err)
-	return ok && refusal.Status < http.StatusTooManyRequests
 }

@@ -17,10 +17,12 @@ import (
 
 // AdviseRefusal says what to do about the consumers that don't work with the keys under a prefix.
 func AdviseRefusal(ctx context.Context, caller *cli.Caller, s *wire.RolloutStatus) string {
-	if len(s.Causes) == 0 {
-		return AdviseHistory(caller, s.Prefix)
-	}
-	return AdviseCauses(ctx, caller, s.Causes)
+	canaries := unexplainedCanaries(s)
+	causes := slices.DeleteFunc(slices.Clone(s.Causes), func(c wire.Cause) bool {
+		return slices.ContainsFunc(canaries, func(canary wire.Canary) bool { return len(canary.Keys) > 0 && c.IsAbout(canary) })
+	})
+	advice := strings.TrimSpace(AdviseCauses(ctx, caller, causes) + "\n" + AdviseReleased(caller, canaries))
+	return cmp.Or(advice, AdviseHistory(caller, s.Prefix))
 }
 
 // AdviseHistory is the advice if no cause is known.
@@ -49,8 +51,12 @@ func AdviseCauses(ctx context.Context, caller *cli.Caller, causes []wire.Cause) 
 		default:
 			lines = append(lines, who+" of "+term.Printable(c.Prefix)+fails+", and the cause is not known")
 		}
+		undo := "To undo only that: "
+		if !c.Found { // the node has the undo from a canary
+			undo = "To return to the released values: "
+		}
 		for _, u := range c.Undo {
-			lines = append(lines, "To undo only that: "+caller.Advise("fencekv rollback %s --only %s", u.Prefix, JoinRevisions(u.Only)))
+			lines = append(lines, undo+caller.Advise("fencekv rollback %s --only %s", u.Prefix, JoinRevisions(u.Only)))
 		}
 		switch r := c.Rollout; {
 		case r != nil && r.Phase == wire.PhaseStuck:

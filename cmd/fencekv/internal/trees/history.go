@@ -86,7 +86,8 @@ func (v HistoryView) keysOf(prefix string, c wire.TreeChange) string {
 			parts = append(parts, action+" "+strings.Join(names, ", ")+term.Mark(more > 0, fmt.Sprintf(" and %d more", more)))
 		}
 	}
-	return strings.Join(parts, "; ") + term.Mark(c.Parts > 1, fmt.Sprintf(" (in %d parts)", c.Parts)) + term.Mark(c.Partial, " (incomplete)")
+	return strings.Join(parts, "; ") + term.Mark(c.Parts > 1, fmt.Sprintf(" (in %d parts)", c.Parts)) + term.Mark(c.Now, " (--now)") +
+		term.Mark(c.Partial, " (incomplete)")
 }
 
 // OutdatedError refuses a change because its tree is no longer the one that was reviewed.

@@ -1,0 +1,80 @@
+package trees
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// AdviseReleased returns lines that say how to take back the writes that some canaries try.
+func AdviseReleased(caller *cli.Caller, canaries []wire.Canary) string {
+	var lines []string
+	add := func(line string) {
+		if !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
+	}
+	const back = "To return to the released values: "
+	undos := wire.UndoOf(canaries...)
+	for _, u := range undos {
+		add(back + caller.Advise("fencekv rollback %s --only %s", u.Prefix, JoinRevisions(u.Only)))
+	}
+	for _, c := range canaries {
+		switch {
+		case c.Prefix == "" && len(c.Keys) == 0:
+			add("The canary " + term.Printable(c.Name) + " has a change that you may not read. Its owner can take it back")
+		case len(c.Keys) == 0: // no rollback undoes a restore
+			add(AdviseHistory(caller, c.Prefix))
+		case len(undos) == 0:
+			for _, k := range c.Keys {
+				add(adviseKey(caller, k))
+			}
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+// adviseKey is for a key whose writes no rollback of its tree takes back.
+func adviseKey(caller *cli.Caller, k wire.CanaryKey) string {
+	const back = "To return to the released value: "
+	switch {
+	case k.Gone:
+		return "The store no longer has the released value of " + term.Printable(k.Key) + ". Write a good one with fencekv put"
+	case k.Released == 0:
+		return back + caller.Advise("fencekv delete %s", k.Key)
+	}
+	return back + caller.Advise("fencekv rollback %s %s", k.Key, cli.VersionName(k.Released))
+}
+
+// AdviseAccepting returns a further line for each write that waits for a canary.
+func AdviseAccepting(caller *cli.Caller, canaries []wire.Canary) string {
+	var lines []string
+	for _, c := range canaries {
+		line := "\nThe others wait for a change of a prefix that you may not read. Its owner can accept it"
+		if c.Prefix != "" {
+			line = "\nIf you are sure that the values are good, give them to all: " + EndCommand(caller, "accept", c.Prefix, c.Revision)
+		}
+		if !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
+	}
+	return strings.Join(lines, "")
+}
+
+// FailedCanaries returns those that have refused their keys, are sick, or have ended.
+func FailedCanaries(all []wire.Canary) []wire.Canary {
+	return slices.DeleteFunc(slices.Clone(all), func(c wire.Canary) bool { return !c.HasFailed() })
+}
+
+// unexplainedCanaries returns the failed canaries for which no cause has a way back.
+func unexplainedCanaries(s *wire.RolloutStatus) []wire.Canary {
+	return slices.DeleteFunc(FailedCanaries(s.Canaries), func(canary wire.Canary) bool {
+		return slices.ContainsFunc(s.Causes, func(c wire.Cause) bool {
+			hasWayBack := len(c.Undo) > 0 || c.Rollout != nil
+			return hasWayBack && c.IsAbout(canary)
+		})
+	})
+}

@@ -1,0 +1,56 @@
+package main
+
+import (
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// If this fails, a kill switch waits behind another key's failed write, or spreads that write.
+func TestNowPassesAFailedWrite(t *testing.T) {
+	for _, c := range []struct{ line, want string }{
+		{"put app/size 0", "size=0"},
+		{"put app/size 0 --type number", "size=0"},
+		{"delete app/size", "size="},
+		{"rollback app/size v1", "size=1"},
+	} {
+		t.Run(c.line, func(t *testing.T) {
+			inShop(t, func(s *shop) {
+				s.fencekv("put app/size 2 --now"+s.asCI, "", 0, "All 3 consumers have it")
+				s.fencekv("put app/password typo"+s.asCI, "", 0, "")
+				time.Sleep(time.Minute)
+				s.fencekv(c.line+" --now"+s.asCI, "", 0, "All 3 consumers have it. .*no database")
+				s.have(c.want, "w1", "w2", "w3")
+				s.have("password=typo", "w3")
+				s.fencekv("history app/"+s.asCI, "", 0, `size \(--now\)`)
+			})
+		})
+	}
+}
+
+// If this fails, a change of a tree that was meant for all at once waits for a canary that can't pass.
+func TestNowForTreesInAnOutage(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.fencekv("put app/size 2 --now"+s.asCI, "", 0, "")
+		s.setBroken("w3", true)
+		s.fencekv("rollback app/ --now"+s.asCI, "", 0, "All 3 consumers have it")
+		s.have("size=1", "w1", "w2", "w3")
+		s.fencekv("put app/flags/a 1 --now"+s.asCI, "", 0, "All 3 consumers have it")
+		s.fencekv("delete --prefix app/flags/ --now"+s.asCI, "", 0, "All 3 consumers have it")
+	})
+}
+
+// If this fails, a script takes a kill switch for delivered while an instance lacks it, or waits for ever.
+func TestNowGivesUpAfterAMinute(t *testing.T) {
+	inService(t, func(s *service) {
+		s.run("put app/name new --now", "", 0, "No consumer reports")
+		s.consume()
+		began := time.Now()
+		s.run("put app/name slow --now", "", wire.ExitRollout, `(?s)is stored at revision \d+, but for a minute no further consumer has taken it.*It has not reached \S`)
+		if took := time.Since(began); took < time.Minute || took > time.Minute+5*time.Second {
+			s.t.Errorf("it has waited for %s", took)
+		}
+		s.run("get app/name", "", 0, "^slow")
+	})
+}
