@@ -93,8 +93,8 @@ func runFleet(t *testing.T, f *balancedFleet, size, parallel int, test func(*bal
 	})
 }
 
-func (f *balancedFleet) put(mode string) {
-	if _, err := f.store.Client().Put(f.Context(), "app/mode", []byte(mode)); err != nil {
+func (f *balancedFleet) put(mode string, options ...client.WriteOption) {
+	if _, err := f.store.Client().Put(f.Context(), "app/mode", []byte(mode), options...); err != nil {
 		f.Fatal(err)
 	}
 }

@@ -31,7 +31,7 @@ func TestDrain(t *testing.T) {
 		"a change is taken back during the second drain": func(f *balancedFleet) {
 			first := f.beginDrain("new")
 			f.await(func(i *balancedInstance) bool { return i != first && !i.isUsed })
-			f.put("old")
+			f.release("old")
 			f.expectSmooth("old", 2)
 		},
 		"a change is taken back during the second trial": func(f *balancedFleet) {
@@ -193,7 +193,7 @@ func TestDrainOfStartingProcess(t *testing.T) {
 		f.put("new")
 		f.await(func(i *balancedInstance) bool { return !i.isReady() })
 		f.reportOther(`{"running":1}`)
-		f.put("newer")
+		f.release("newer")
 		f.pass(2 * startTime)
 		f.expect("newer", 2)
 	})

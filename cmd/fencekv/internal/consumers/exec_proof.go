@@ -74,6 +74,12 @@ func (r *rollout) becomeLate(time.Time) {
 	r.turns.stepAside(cmp.Or(r.failedWith, r.tried))
 }
 
+// mayFinishStart reports whether new values wait until the process passes or is late. Otherwise a key that changes
+// faster than the program starts would keep it restarting, and it would keep its turn. A rollback doesn't wait.
+func (r *rollout) mayFinishStart() bool {
+	return r.proof.isRunning() && !r.proof.isLate && !r.newest.same(r.worked)
+}
+
 // needsNoTurn reports whether a restart would cost no requests that work, so that nobody has to wait for it. Without
 // --ready-listen, a whole fleet may fail --health and still serve some, so only a canary goes ahead there.
 func (r *rollout) needsNoTurn() bool {

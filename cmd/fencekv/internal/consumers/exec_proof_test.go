@@ -1,6 +1,7 @@
 package consumers
 
 import (
+	"fmt"
 	"testing"
 	"time"
 )
@@ -32,7 +33,7 @@ func TestSlowStart(t *testing.T) {
 			f.await(func(i *balancedInstance) bool { return i == first && i.starts.Load() == 2 })
 			f.pass(20 * time.Second)
 			f.put("newer")
-			f.pass(2 * time.Minute)
+			f.pass(3 * time.Minute)
 			f.expectSmooth("newer", 5)
 		},
 		"a second good change comes while the second instance starts": func(f *balancedFleet) {
@@ -43,6 +44,18 @@ func TestSlowStart(t *testing.T) {
 			f.put("newer")
 			f.pass(3 * time.Minute)
 			f.expectSmooth("newer", 6)
+		},
+		"changes come faster than the program starts": func(f *balancedFleet) {
+			for n := range 12 {
+				f.put(fmt.Sprint("new", n))
+				f.pass(30 * time.Second)
+			}
+			if left := f.countWith("old"); left > 0 {
+				f.Errorf("%d instances have got none of the changes", left)
+			}
+			if f.dropping > 0 || f.mostOut > 1 {
+				f.Errorf("requests were dropped for %s, and %d instances were out at once", f.dropping, f.mostOut)
+			}
 		},
 		"a crash after --healthy-after brings the old values back": func(f *balancedFleet) {
 			f.put("late-crash")

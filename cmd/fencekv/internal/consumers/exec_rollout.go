@@ -199,7 +199,7 @@ func (r *rollout) prepareChange(ctx context.Context) step {
 	switch {
 	case r.cfg.signal != 0:
 		return step{change: true}
-	case r.turnIsUsed:
+	case r.turnIsUsed, r.mayFinishStart():
 		return step{}
 	case r.missing():
 		r.cancelDrain("the program is missing")

@@ -27,10 +27,7 @@ func (f *balancedFleet) countWith(mode string) (count int) {
 }
 
 // release gives a mode to all instances, without a canary.
-func (f *balancedFleet) release(mode string) {
-	f.put(mode)
-	f.accept()
-}
+func (f *balancedFleet) release(mode string) { f.put(mode, client.Now()) }
 
 // If this fails, a bad value goes from one instance to the next, or a failing instance keeps good values from the rest.
 func TestFailingInstance(t *testing.T) {
