@@ -24,10 +24,10 @@ export async function showDialog(dialog) {
 /**
  * Asks before a change, and then runs `action(reason)`. If that throws, the dialog stays open and
  * shows why. `reason` is "required", "optional" or absent. Resolves to whether the action worked.
- * Without `confirm`, the dialog only informs.
+ * Without `confirm`, the dialog only informs. `option` is a further field.
  */
 export async function confirmDialog(options) {
-  const { title, body, wide, confirm, danger, reason, action } = options;
+  const { title, body, wide, confirm, danger, reason, option, action } = options;
   const required = reason === "required";
   const input = h("input", { name: "reason", required, pattern: ".*\\S.*", maxlength: 256 });
   const failure = h("div");
@@ -40,6 +40,7 @@ export async function confirmDialog(options) {
       h("h2", { id: "dialog-title", tabindex: wide && -1 }, title),
       h("div", { class: "stack" }, body),
       reason && field(required ? "Reason" : "Reason (optional)", input),
+      option,
       failure,
       h("div", { class: "row end" }, cancel, confirm && submit)));
 

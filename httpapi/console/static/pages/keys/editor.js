@@ -8,9 +8,11 @@ import { h, render } from "../../lib/dom.js";
 import { navigate } from "../../lib/router.js";
 import { errorNotice, field } from "../../lib/ui.js";
 import { Draft } from "./draft.js";
+import { nowOption } from "./now.js";
 import { showResult } from "./result.js";
 import { conflictView, effectView, maySave, reviewOf } from "./review.js";
 import { ABSENT, maskedKeys, readVersion } from "./value.js";
+import { editedType } from "./valuetype.js";
 import { applyChange, entryOf, keyChange } from "./write.js";
 
 // Unsaved drafts, by user and key. They are only in memory, because they may have secrets.
@@ -37,6 +39,11 @@ export function deleteKey(context, key) {
   return open(context, "delete", key);
 }
 
+/** Offers to write a key again as it is, and to skip the canary. */
+export function spreadKey(context, key) {
+  return open(context, "spread", key);
+}
+
 // Resolves to the key if it was changed.
 async function open(context, mode, key) {
   const { client, rights, signal, showError } = context;
@@ -55,7 +62,7 @@ async function open(context, mode, key) {
   drafts.set(id, draft);
   const { result, discarded } = await new Editor(context, mode, draft).run();
   if (discarded || !draft.touched || result?.outcome === "applied") drafts.delete(id);
-  if (!result || (await showResult(client, "change", result)) !== "applied") return undefined;
+  if (!result || (await showResult(context, "change", result)) !== "applied") return undefined;
   drafts.delete(id);
   return draft.key;
 }
@@ -78,6 +85,7 @@ async function currentVersion(client, key) {
 class Editor {
   #context;
   #mode;
+  #hasFields; // otherwise it begins with the review
   #draft;
   #review; // see reviewOf, or undefined while the user writes
   #conflict; // what somebody else has done meanwhile
@@ -87,6 +95,8 @@ class Editor {
 
   #notices = h("div", { class: "stack" });
   #effect = h("div", { class: "stack editor-effect", tabindex: -1 });
+  #now; // see nowOption
+  #nowField = h("div", { onchange: () => this.#draw() });
   #reasonField;
   #failure = h("div", { class: "stack" });
   #buttons = h("div", { class: "row end" });
@@ -95,9 +105,15 @@ class Editor {
   constructor(context, mode, draft) {
     this.#context = context;
     this.#mode = mode;
+    this.#hasFields = mode === "create" || mode === "edit";
     this.#draft = draft;
     this.#reasonField = field("Reason", draft.reason);
-    const title = { create: "New key", edit: `Edit ${draft.key}`, delete: `Delete ${draft.key}?` };
+    const title = {
+      create: "New key",
+      edit: `Edit ${draft.key}`,
+      delete: `Delete ${draft.key}?`,
+      spread: `Give ${draft.key} to all consumers?`,
+    };
     const onsubmit = (event) => {
       event.preventDefault();
       this.#step(() => (this.#review ? this.#save() : this.#check()));
@@ -108,8 +124,8 @@ class Editor {
       h("form", { class: "stack", autocomplete: "off", onsubmit, onchange },
         h("h2", { id: "dialog-title" }, title[mode]),
         // Even a hidden field would stop the form if it is invalid.
-        this.#notices, mode !== "delete" && draft.element, this.#effect, this.#reasonField,
-        this.#failure, this.#buttons));
+        this.#notices, this.#hasFields && draft.element, this.#effect, this.#reasonField,
+        this.#nowField, this.#failure, this.#buttons));
     this.#dialog.addEventListener("cancel", oncancel);
   }
 
@@ -119,8 +135,8 @@ class Editor {
     this.#draw();
     if (restored) render(this.#failure, h("p", { class: "notice" }, "This is your unsaved draft."));
     const closed = showDialog(this.#dialog);
-    if (this.#mode === "delete") this.#step(() => this.#check());
-    else this.#draft.focus();
+    if (this.#hasFields) this.#draft.focus();
+    else this.#step(() => this.#check());
     if (this.#mode === "create" && this.#draft.key) this.#askIfMasked();
     await closed;
     return { result: await this.#saving, discarded: this.#discarded };
@@ -149,9 +165,9 @@ class Editor {
     this.#busy = false;
     this.#draw();
     if (!this.#dialog.open) return;
-    if (this.#review && maySave(this.#review) && !this.#conflict) this.#draft.reason.focus();
+    if (this.#maySave() && !this.#conflict) this.#draft.reason.focus();
     else if (this.#review) this.#effect.focus({ preventScroll: true });
-    else if (this.#mode !== "delete") this.#draft.focus();
+    else if (this.#hasFields) this.#draft.focus();
     this.#failure.firstChild?.scrollIntoView({ block: "nearest" });
   }
 
@@ -166,8 +182,7 @@ class Editor {
       await Promise.all([currentVersion(client, key), isMasked(client, key)]);
     draft.setMasked(masked);
     draft.offerPermanence(current);
-    const target = this.#mode === "delete" ? ABSENT : draft.targetOver(current);
-    const review = await reviewOf(this.#context, draft, current, target);
+    const review = await reviewOf(this.#context, draft, current, this.#targetOver(current));
     // A draft of a new key must never replace a value without saying so.
     if (this.#mode === "create") {
       this.#conflict = !current.deleted && { current };
@@ -175,14 +190,32 @@ class Editor {
       this.#conflict = { before: draft.seen, current };
     }
     if (this.#conflict) this.#conflict.masked = draft.isHidden;
+    const isChosen = this.#now?.checkbox.checked ?? this.#mode === "spread";
+    this.#now = nowOption(this.#context.rights, key, isChosen);
+    this.#nowField.replaceChildren(this.#now.element);
     this.#review = review;
   }
 
+  #targetOver(current) {
+    if (this.#hasFields) return this.#draft.targetOver(current);
+    if (this.#mode === "delete") return ABSENT;
+    if (current.deleted || current.leased) {
+      throw new Error("The key was deleted or now expires, and that change can't be repeated. " +
+        "Roll it back, and then delete it with “Skip the canary”.");
+    }
+    return { ...current, contentType: current.contentType ?? "", type: editedType(current) };
+  }
+
+  #maySave() {
+    return Boolean(this.#review) && maySave(this.#review, this.#now.checkbox.checked);
+  }
+
   async #save() {
-    if (!maySave(this.#review)) return;
+    if (!this.#maySave()) return;
     const { client } = this.#context;
     const { key, reason } = this.#draft;
-    const change = keyChange(client, key, { ...this.#review, reason: reason.value.trim() });
+    const now = this.#now.checkbox.checked;
+    const change = keyChange(client, key, { ...this.#review, now, reason: reason.value.trim() });
     this.#saving = applyChange(client, change);
     const { outcome, code, detail, warning } = await this.#saving;
     if (outcome !== "not_applied" || !this.#dialog.open) {
@@ -197,10 +230,11 @@ class Editor {
 
   #draw() {
     const review = this.#review;
-    const writing = !review && this.#mode !== "delete";
+    const writing = !review && this.#hasFields;
     this.#draft.element.hidden = !writing;
     this.#draft.element.inert = this.#busy;
-    this.#reasonField.hidden = this.#draft.reason.disabled = !review || !maySave(review);
+    this.#nowField.hidden = !review || review.keepsExpiry || !maySave(review, true);
+    this.#reasonField.hidden = this.#draft.reason.disabled = !this.#maySave();
     render(this.#notices, this.#conflict && conflictView(this.#conflict));
     render(this.#effect, review && effectView(review, this.#conflict));
 
@@ -219,12 +253,12 @@ class Editor {
     const verb = this.#mode === "delete" ? "Delete" : this.#conflict ? "Overwrite" : "Save";
     const submit = {
       type: "submit",
-      class: review && verb !== "Save" ? "danger" : "primary",
-      disabled: this.#busy || (review !== undefined && !maySave(review)),
+      class: review && (verb !== "Save" || this.#now.checkbox.checked) ? "danger" : "primary",
+      disabled: this.#busy || (review !== undefined && !this.#maySave()),
     };
     render(this.#buttons,
-      button(this.#mode === "delete" ? "Cancel" : "Discard", discard),
-      review && this.#mode !== "delete" && button("Back", back),
+      button(this.#hasFields ? "Discard" : "Cancel", discard),
+      review && this.#hasFields && button("Back", back),
       h("button", submit, review ? verb : "Review"));
   }
 }

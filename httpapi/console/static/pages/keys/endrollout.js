@@ -14,7 +14,8 @@ const ENDINGS = {
 };
 
 /** The request names the token of `rollout`, so it can't end one that has begun since. */
-export async function offerEnding({ client, signal, post }, { rollout, change }, action) {
+export async function offerEnding(context, { rollout, change }, action) {
+  const { client, signal, post } = context;
   const { prefix, token, previous } = rollout;
   const revision = Math.max(rollout.revision, change?.revision ?? 0); // its job may write on
   const { verb, noun } = ENDINGS[action];
@@ -55,7 +56,7 @@ export async function offerEnding({ client, signal, post }, { rollout, change },
     const result = /** @type {any} */ (await sent);
     sent = undefined;
     if (result.outcome === "unknown") await offerResend(result, () => send(true));
-    else showResult(client, noun, result);
+    else showResult(context, noun, result);
   }
 }
 

@@ -25,6 +25,5 @@ export function failedValuesNotice(changes) {
   return items.length > 0 && h("div", { class: "notice danger", role: "alert" },
     h("strong", "This repeats a change whose rollout did not succeed"),
     h("ul", items.slice(0, MAX_NAMED), more > 0 && h("li", `and ${count(more)} more`)),
-    h("p", "A rollback has no stages, and nothing undoes it. " +
-      "Only a health check stops it at a canary."));
+    h("p", "A rollback has no stages, and nothing undoes it. Only its canary can stop it."));
 }

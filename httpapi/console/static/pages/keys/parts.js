@@ -27,6 +27,11 @@ export function keyLink(key, prefix) {
   return h("a", { class: "mono", href: href("keys", { key }) }, key.slice(prefix.length));
 }
 
+/** Returns the folder that has a key. That of a folder is itself. */
+export function folderOf(key) {
+  return key.slice(0, key.lastIndexOf("/") + 1);
+}
+
 export function actionBadge(action) {
   return badge(...(ACTIONS[action] ?? [action]));
 }

@@ -4,7 +4,7 @@ import { h } from "../../lib/dom.js";
 import { duration, plural } from "../../lib/format.js";
 import { reveal } from "../../lib/reveal.js";
 import { authorOf, reasonOf, verdict } from "./parts.js";
-import { diffView, note } from "./value.js";
+import { diffView, note, valueView } from "./value.js";
 import { afterWrite, kindFor, typeOfVersion, typeWarning } from "./valuetype.js";
 
 /**
@@ -46,8 +46,10 @@ export async function reviewOf({ client, rights }, draft, seen, target) {
   return { ...common, target, kind, after, fenced, endsExpiry, refusals };
 }
 
-export function maySave({ refusals, seen, target, kind, masked, endsExpiry }) {
+/** With `now`, even the same value has an effect, because it may still wait for a canary. */
+export function maySave({ refusals, seen, target, kind, masked, endsExpiry }, now) {
   if (refusals.length > 0) return false;
+  if (now && !target.deleted) return true;
   const changesKind = kind !== undefined && kind !== seen.kind;
   const isGuess = masked && target.typed; // a disabled button would tell that it is right
   return isGuess || changesKind || endsExpiry || !isSame(seen, target);
@@ -78,8 +80,10 @@ export function effectView(review, conflict) {
     endsExpiry && "The key will be permanent. It stays until somebody deletes it.",
   ];
   const passes = refusals.length === 0;
+  // The same value can be saved to skip its canary, and then its diff shows nothing.
+  const value = () => (masked ? outline(after) : isSame(seen, after) && valueView(after, false));
   return [
-    diffCard(title, [diffView(seen, after, masked), masked && !after.deleted && outline(after)]),
+    diffCard(title, [diffView(seen, after, masked), !after.deleted && value()]),
     warnings.filter(Boolean).map((text) => h("p", { class: "notice warn", role: "alert" }, text)),
     // The store has no dry run of a put with a TTL.
     keepsExpiry && passes ? expiryNotice(seen) : verdict(refusals),

@@ -5,6 +5,7 @@ import { h } from "../../lib/dom.js";
 import { count, plural } from "../../lib/format.js";
 import { covers } from "../../lib/rights.js";
 import { failedValuesNotice } from "./failedvalues.js";
+import { nowOption } from "./now.js";
 import { authorOf, reasonOf, verdict } from "./parts.js";
 import { showResult } from "./result.js";
 import { goneNotice, planDiff, treeDiff } from "./treediff.js";
@@ -20,7 +21,7 @@ const UNFINISHED = "The rollback may have stopped after a part of the keys. " +
 export function offerRollback(context, seen, version) {
   const { client } = context;
   const { key } = seen;
-  return offer(context, async () => {
+  return offer(context, key, async () => {
     const [current, target, fenced, masked, { failedRollouts }] = await Promise.all([
       readVersion(client, key, seen),
       readVersion(client, key, version),
@@ -39,27 +40,27 @@ export function offerRollback(context, seen, version) {
           "The value will not expire with a lease. It stays until somebody deletes it."),
         h("div", { class: "card key-value" }, diffView(current, target, masked.has(key))),
       ],
-      change: (text) =>
-        keyUndo(client, key, { seen, target, reason: `rollback to v${target.version}: ${text}` }),
+      change: (text, now) => keyUndo(client, key,
+        { seen, target, now, reason: `rollback to v${target.version}: ${text}` }),
     };
   });
 }
 
 // It is an ordinary write. Only if a quota refuses that, it asks for the room that an undo may use.
-function keyUndo(client, key, { seen, target, reason }) {
+function keyUndo(client, key, { seen, target, reason, now }) {
   // Without a kind, the key would keep its current one. "?" says that there is none.
   // It would also keep a guessed type, despite a content type that libraries send unasked.
   const keepsGuess = !seen.deleted && !seen.contentType &&
     /^(text\/plain.*charset=|application\/octet-stream)/i.test(target.contentType ?? "");
   const kind = target.kind || (seen.kind || keepsGuess ? "?" : undefined);
-  const change = keyChange(client, key, { seen, target, reason, kind });
+  const change = keyChange(client, key, { seen, target, reason, kind, now });
   const send = (token) => change.send(token).catch(async (refusal) => {
     if (refusal.outcome === "unknown" || !QUOTAS.includes(refusal.problem?.limit)) throw refusal;
     const ifRevision = seen.deleted ? 0 : seen.revision;
     const { bytes: value, contentType } = target;
     const op = { op: "put", key, value, contentType, kind, ifRevision };
     const undo = { resource: key, tokens: token && [token], ops: [op], rollback: true };
-    const done = await client.txn(undo, { reason });
+    const done = await client.txn(undo, { reason, now });
     return { ...done, version: done.versions[0] };
   });
   return { ...change, send };
@@ -96,7 +97,7 @@ export function offerTreeUndo(context, prefix, only) {
 // `check` may throw a refusal before the plan is made. `explain` shows what a plan undoes.
 function offerPlan(context, prefix, target, /** @type {any} */ { check, explain }) {
   const { client } = context;
-  return offer(context, async () => {
+  return offer(context, prefix, async () => {
     const impossible = (body) => ({ title: "This can't be rolled back", body });
     let plan;
     try {
@@ -126,14 +127,15 @@ function offerPlan(context, prefix, target, /** @type {any} */ { check, explain 
       verdict(plan.refusals),
     ];
     if (plan.refusals.length > 0) return impossible(body.slice(1));
-    const change = (reason) => treeChange(client, prefix, target, plan, reason);
+    const change = (reason, now) => treeChange(client, prefix, target, plan, { reason, now });
     return { title: `Roll back ${prefix}?`, warning: failedValuesNotice(plan.keys), body, change };
   });
 }
 
-// `prepare` returns {title, warning, body, change(reason)}.
+// `prepare` returns {title, warning, body, change(reason, now)}.
 // Without `change`, the dialog only explains.
-async function offer({ client, signal, showError }, prepare) {
+async function offer(context, resource, prepare) {
+  const { client, rights, signal, showError } = context;
   let question;
   try {
     question = await prepare();
@@ -146,6 +148,7 @@ async function offer({ client, signal, showError }, prepare) {
   if (!mayOpenDialog(signal)) return;
 
   const { title, warning, body, change } = question;
+  const now = nowOption(rights, resource);
   let result; // a promise, because the dialog can be closed while the write is on its way
   await confirmDialog({
     title,
@@ -154,9 +157,16 @@ async function offer({ client, signal, showError }, prepare) {
     danger: Boolean(warning),
     confirm: change && (warning ? "Roll back anyway" : "Roll back"),
     reason: change && "required",
-    action: (text) => (result = applyChange(client, change(text))),
+    option: change && now.element,
+    async action(text) {
+      result = applyChange(client, change(text, now.checkbox.checked));
+      const { code, detail } = await result;
+      if (code !== "forbidden") return;
+      result = undefined; // the dialog stays open, and keeps the reason
+      throw new Error(detail);
+    },
   });
-  if (result) showResult(client, "rollback", await result);
+  if (result) showResult(context, "rollback", await result);
 }
 
 function undoneList({ changes, next }) {
@@ -166,8 +176,8 @@ function undoneList({ changes, next }) {
     h("ul", changes.map((change) => h("li", reasonOf(change), ` (${authorOf(change)})`))));
 }
 
-function treeChange(client, prefix, target, { keys, parts, storeRevision: seen }, reason) {
-  checkReason(reason);
+function treeChange(client, prefix, target, { keys, parts, storeRevision: seen }, options) {
+  checkReason(options.reason);
   const changesSince = async (limit) =>
     (await client.read("/v1/history", { prefix, after: seen, limit })).changes;
   return {
@@ -176,7 +186,7 @@ function treeChange(client, prefix, target, { keys, parts, storeRevision: seen }
     isFenced: () => isTreeFenced(client, prefix, keys),
     isUnchanged: async () => (await changesSince(1)).length === 0,
     send: (token) => client.rollback(prefix,
-      { ...target, ifUnchangedSince: seen, tokens: token && [token] }, { reason }),
+      { ...target, ifUnchangedSince: seen, tokens: token && [token] }, options),
     findVersion: async (id) => (await changesSince(100)).find((c) => c.requestId === id),
     describe: ({ revision }) => `It changed ${plural(keys.length, "key")} at revision ${revision}.`,
   };

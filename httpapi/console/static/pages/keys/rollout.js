@@ -7,7 +7,7 @@ import { numbered } from "../../lib/copy.js";
 import { h, render } from "../../lib/dom.js";
 import { count, plural, time } from "../../lib/format.js";
 import { badge } from "../../lib/ui.js";
-import { hasFailingTrial, trialsText } from "./canaries.js";
+import { hasFailed, hasFailingTrial, isAboutCanary, trialsText } from "./canaries.js";
 import { causeDetails, causeTitle, folderLink, hiddenReason, undoButtons } from "./causes.js";
 import { offerEnding } from "./endrollout.js";
 import { authorOf, byline, reasonOf } from "./parts.js";
@@ -52,12 +52,14 @@ export class Rollout {
   async read() {
     const path = `/v1/rollouts/${encodeURIComponent(this.#prefix)}`;
     const status = await this.#context.client.read(path, { limit: MAX_CONSUMERS });
-    const shown = status.rollout || status.overlapping || status.consumers.length > 0;
+    const shown = status.rollout || status.overlapping || status.canaries ||
+      status.consumers.length > 0;
     render(this.element, shown && this.#card(status));
   }
 
   #card(status) {
     const { revision, counts, consumers, rollout, change, causes = [], overlapping = [] } = status;
+    const { canaries } = status;
     const state = rollout?.continuedBy ? "continued" : change?.state ?? status.state;
     const stuck = whyStuck(status);
     const present = CONSUMER_STATES.filter((each) => counts[each] > 0);
@@ -75,9 +77,10 @@ export class Rollout {
           changeSummary(status),
           h("div", { class: "row" }, endButtons(this.#context, status, this.#refresh))),
         isUnfinished(rollout) && rollout.stage && stageLine(rollout.stage),
-        causes.map((cause) => this.#cause(inLightOf(status, cause), overlapping)),
-        status.canaries && h("div", { class: hasFailingTrial(status) ? "notice warn" : "notice" },
-          trialsText(this.#context, { canaries: status.canaries, causes }, this.#refresh)),
+        causes.filter((cause) => !isAboutCanary(cause, canaries))
+          .map((cause) => this.#cause(inLightOf(status, cause), overlapping)),
+        canaries && h("div", { class: `notice ${trialTone(status)}` },
+          trialsText(this.#context, { canaries, causes, change }, this.#refresh)),
         overlapping.map((other) => this.#otherRollout(other)),
         stuck &&
           h("div", { class: state === "continued" ? "notice" : "notice danger" },
@@ -104,6 +107,11 @@ export class Rollout {
     return h("p", stateBadge(continuedBy ? "continued" : phase),
       " A rollout of ", folderLink(this.#context.rights, prefix), " is unfinished.");
   }
+}
+
+function trialTone(status) {
+  if (status.canaries.some(hasFailed)) return "danger";
+  return hasFailingTrial(status) ? "warn" : "";
 }
 
 /** @param {{partial?: boolean, hiddenIn?: string}[]} consumers */

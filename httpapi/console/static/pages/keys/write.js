@@ -11,7 +11,8 @@
 //   unfinished         only for a change in parts: what to say if its last part was not written
 //
 // A result is {outcome, detail}, where the outcome is applied, not_applied or unknown. An unknown
-// one has a `request` for findOut. `warning` is set if the lock may still be held.
+// one has a `request` for findOut, and an applied one says what was `written`. `warning` is set if
+// the lock may still be held.
 
 const HOLDER = "console";
 const LEASE_MS = 15000;
@@ -69,9 +70,10 @@ export async function findOut(client, request) {
 
 /**
  * Returns the change that makes a key `target`, which can be a delete, if it is still `seen`. With
- * `keepsExpiry`, the new value gets the time that the old one has left.
+ * `keepsExpiry`, the new value gets the time that the old one has left. `now` skips the canary.
  */
-export function keyChange(client, key, { seen, target, reason, kind = "", keepsExpiry = false }) {
+export function keyChange(client, key, review) {
+  const { seen, target, reason, kind = "", keepsExpiry = false, now = false } = review;
   checkReason(reason);
   return {
     resource: key,
@@ -79,7 +81,7 @@ export function keyChange(client, key, { seen, target, reason, kind = "", keepsE
     // The condition for a deleted key is only "does not exist", which a later delete meets, too.
     isUnchanged: async () => ((await entryOf(client, key))?.revision ?? 0) === seen.revision,
     async send(token) {
-      const options = { ifRevision: seen.deleted ? 0 : seen.revision, reason, token };
+      const options = { ifRevision: seen.deleted ? 0 : seen.revision, reason, token, now };
       if (target.deleted) return client.delete(key, options);
       const { bytes: value, contentType } = target;
       if (keepsExpiry) {
@@ -90,7 +92,8 @@ export function keyChange(client, key, { seen, target, reason, kind = "", keepsE
       // Only a transaction can carry a kind.
       const { ifRevision } = options;
       const ops = [{ op: "put", key, value, contentType, kind, ifRevision }];
-      const done = await client.txn({ resource: key, tokens: token && [token], ops }, { reason });
+      const txn = { resource: key, tokens: token && [token], ops };
+      const done = await client.txn(txn, { reason, now });
       return { ...done, version: done.versions[0] };
     },
     async findVersion(id) {
@@ -135,7 +138,8 @@ async function write(client, change, token) {
 }
 
 function applied(change, receipt) {
-  return { outcome: "applied", detail: change.describe(receipt), advice: receipt.warning };
+  const written = { resource: change.resource, revision: receipt.revision };
+  return { outcome: "applied", detail: change.describe(receipt), advice: receipt.warning, written };
 }
 
 function notApplied({ resource }, error) {

@@ -3,7 +3,7 @@
 import { h } from "../../lib/dom.js";
 import { plural } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
-import { hasFailingTrial, trialsText } from "../keys/canaries.js";
+import { hasFailed, hasFailingTrial, isAboutCanary, trialsText } from "../keys/canaries.js";
 import {
   causeDetails, causeTitle, countCrashed, hiddenReason, isSickness, undoButtons,
 } from "../keys/causes.js";
@@ -25,14 +25,24 @@ export function treeFindings(context, { rollouts, trees, causes = [] }) {
   const statusOf = (prefix) => ({
     ...trees.find((tree) => tree.prefix === prefix),
     prefix,
+    causes,
     rollout: rollouts.find((rollout) => rollout.prefix === prefix),
   });
-  const isExplained = ({ prefix, state }) =>
-    state === "refused" || causes.some(({ rollout }) => rollout?.prefix === prefix);
+  const canaries = trees.flatMap((tree) => tree.canaries ?? []);
+  // Each layer of a service lists its canary, and the layer with the write tells of the failure.
+  const isToldElsewhere = (canary, prefix) => canary.prefix !== prefix &&
+    trees.some((tree) => tree.prefix === canary.prefix);
+  const isExplained = ({ prefix, state, canaries: own = [] }) => {
+    const failed = own.filter(hasFailed);
+    if (failed.some((canary) => !isToldElsewhere(canary, prefix))) return false;
+    if (failed.length > 0 && state !== "stuck") return true;
+    return state === "refused" || causes.some(({ rollout }) => rollout?.prefix === prefix);
+  };
   const failing = trees.filter((tree) => tree.heldBack?.lasting).map((t) => statusOf(t.prefix));
   const revised = (cause) => failing.reduce((each, status) => inLightOf(status, each), cause);
   return [
-    ...causes.map((cause) => causeFinding(context, revised(cause), statusOf)),
+    ...causes.filter((cause) => !isAboutCanary(cause, canaries))
+      .map((cause) => causeFinding(context, revised(cause), statusOf)),
     ...trees.map((tree) => !isExplained(tree) && treeFinding(context, statusOf(tree.prefix))),
     ...rollouts.filter(wasEndedByOthers).sort((a, b) => b.recorded - a.recorded).map(endingFinding),
   ].filter(Boolean);
@@ -40,7 +50,6 @@ export function treeFindings(context, { rollouts, trees, causes = [] }) {
 
 function causeFinding(context, cause, statusOf) {
   const { prefix, first, suspects, noUndo, rollout } = cause;
-  const canaries = statusOf(prefix).canaries?.filter(({ failing }) => failing);
   return {
     id: `cause ${prefix} ${suspects?.[0].revision ?? noUndo}`,
     tone: "danger",
@@ -51,7 +60,6 @@ function causeFinding(context, cause, statusOf) {
       first.reason && h("pre", `${first.name}: ${first.reason}`),
       hiddenReason(first),
       causeDetails(context, cause),
-      trialsText(context, { canaries, causes: [cause] }, context.refresh),
       rollout && h("p",
         whyStuck({ rollout: statusOf(rollout.prefix).rollout ?? rollout, counts: {} }) ||
         "The pipeline is about to undo it."),
@@ -80,6 +88,7 @@ function treeFinding(context, status) {
   const [tone, label, title] = headline;
   // A service may need a minute to warm up, so a failed check is no problem until it is sick.
   const isRunning = tone === "accent";
+  const isOfCanary = status.canaries?.some(hasFailed); // the last change may be a harmless one
   return {
     id: `tree ${prefix}`,
     section: isRunning ? "running" : undefined,
@@ -91,7 +100,7 @@ function treeFinding(context, status) {
       trialsText(context, status, context.refresh),
       h("p", whyStuck(status)),
       wayOn(status),
-      label === "Dropped" ? h("p", DROPPED) : changeSummary(status),
+      label === "Dropped" ? h("p", DROPPED) : !isOfCanary && changeSummary(status),
       label === "Baking" && h("p", BAKING),
       h("p", { class: "muted small" }, `Consumers: ${countsText(status) || "none"}`),
     ],
@@ -132,8 +141,8 @@ function headlineOf({ prefix, state, counts, rollout, untested, heldBack, canari
     return ["danger", "Untested", `The rollout of ${prefix} has stopped without a result`];
   }
   if (state === "stuck") return ["danger", "Stuck", `The rollout of ${prefix} is stuck`];
-  if (canaries?.some((canary) => canary.state === "lost")) {
-    return ["warn", "Waiting", `A change of ${prefix} waits, because its canary has ended`];
+  if (canaries?.some(hasFailed)) {
+    return ["danger", "Refused", `A change of ${prefix} has failed at its canary`];
   }
   const dropped = counts.dropped > 0 && `${plural(counts.dropped, "consumer")} stopped reporting`;
   if (state !== "rolling") return dropped && ["warn", "Dropped", `${dropped} on ${prefix}`];
