@@ -164,14 +164,28 @@ func (w *spread) hasFailedWithIt(c wire.Canary) bool {
 	}))
 }
 
+// withoutEarlierFailure returns a canary that still tries the write, with a failure only if it has had one with that.
+func (w *spread) withoutEarlierFailure(c wire.Canary) wire.Canary {
+	if slices.ContainsFunc(w.consumers, func(r receiver) bool { return r.Name == c.Name && r.failsCheck() }) {
+		return c
+	}
+	if c.Failing, c.Failure = false, ""; c.HasFailed() {
+		c.State = wire.ConsumerTrying
+	}
+	return c
+}
+
 // has reports whether a consumer runs the write. A first failed check is no result yet, unless nobody waits for the
 // result, or the check has been failing since an earlier write.
 func (w *spread) has(c receiver) bool {
+	if c.works || !c.failsCheck() {
+		return c.works
+	}
 	failsAnyway := slices.ContainsFunc(w.canaries, func(canary wire.Canary) bool {
 		tries, _ := w.tries(canary)
 		return canary.Name == c.Name && canary.Failing && !tries
 	})
-	return c.works || c.failsCheck() && (w.isUrgent || c.Sick || failsAnyway)
+	return w.isUrgent || c.Sick || failsAnyway
 }
 
 func (w *spread) describe() *wire.WriteProgress {
@@ -225,7 +239,7 @@ func (w *spread) sortCanaries() (trying, failed, blocking []wire.Canary) {
 		case tries && w.hasFailedWithIt(c):
 			failed = append(failed, c)
 		case tries:
-			trying = append(trying, c)
+			trying = append(trying, w.withoutEarlierFailure(c))
 			awaitsSecond = awaitsSecond || c.Second
 		case c.HasFailed():
 			blocking = append(blocking, c)

@@ -64,7 +64,7 @@ func TestWriteProgress(t *testing.T) {
 		"a correction that is not tried yet": {
 			"put cfg/web/a=bad; refused web1; put cfg/web/a=it",
 			[]canary{{"web1", wire.ConsumerRefused, false, []string{"bad", "it"}}},
-			wire.WriteSpreading, "0 of 2 consumers have it. The canary web1 fails.",
+			wire.WriteSpreading, "0 of 2 consumers have it. The canary web1 tries it.",
 		},
 		"a correction that is bad too": {
 			"put cfg/web/a=bad; refused web1; put cfg/web/a=it; refused web1",
