@@ -16,6 +16,14 @@ try "$write"; prints "$(span stale_owner)"
 next 'curl -si -X PUT'; prints 'HTTP/1.1 201' "$(span Fence-Revision)"
 try "$command"; prints "$(span replayed)"
 
+next curl; prints "$(span '"now"')"; holds shop/checkout false
+one_request=$command
+try 'fencekv lock shop/ -- fencekv put shop/checkout true'
+try "$one_request" 22; prints token_required
+next TOKEN=
+next curl; prints "$(span '"now"')"; holds shop/checkout false
+next curl; prints '"state":"unwatched"'
+
 next curl; holds jobs/a 1; holds jobs/b 2
 try "$command"; prints "$(span revision_mismatch)"
 
