@@ -183,6 +183,11 @@ func (f *balancedFleet) expectSmooth(mode string, restarts int64) {
 	f.Helper()
 	f.pass(4 * time.Minute)
 	f.expect(mode, restarts)
+	f.expectNoLoss()
+}
+
+func (f *balancedFleet) expectNoLoss() {
+	f.Helper()
 	if f.dropping > 0 || f.mostOut > 1 {
 		f.Errorf("requests were dropped for %s, and %d instances were out at once", f.dropping, f.mostOut)
 	}

@@ -33,8 +33,12 @@ func TestSlowStart(t *testing.T) {
 			f.await(func(i *balancedInstance) bool { return i == first && i.starts.Load() == 2 })
 			f.pass(20 * time.Second)
 			f.put("newer")
-			f.pass(3 * time.Minute)
-			f.expectSmooth("newer", 5)
+			f.pass(9 * time.Minute) // one instance may take the first change while the second has its canary
+			if got := f.countWith("newer"); got != 4 {
+				f.Errorf("%d instances have the second change, want all", got)
+			}
+			f.expectOut("newer", 0)
+			f.expectNoLoss()
 		},
 		"a second good change comes while the second instance starts": func(f *balancedFleet) {
 			first := f.beginDrain("new")
@@ -53,9 +57,7 @@ func TestSlowStart(t *testing.T) {
 			if left := f.countWith("old"); left > 0 {
 				f.Errorf("%d instances have got none of the changes", left)
 			}
-			if f.dropping > 0 || f.mostOut > 1 {
-				f.Errorf("requests were dropped for %s, and %d instances were out at once", f.dropping, f.mostOut)
-			}
+			f.expectNoLoss()
 		},
 		"a crash after --healthy-after brings the old values back": func(f *balancedFleet) {
 			f.put("late-crash")

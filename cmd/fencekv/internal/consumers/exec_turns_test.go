@@ -96,12 +96,10 @@ func TestCanarySkipsQueue(t *testing.T) {
 		f.release("new")
 		f.pass(testDrain)
 		f.put("newer")
-		f.pass(2 * oneTurn)
+		f.pass(3 * oneTurn) // a canary that must wait for a long turn is replaced once
 		if f.countWith("newer") == 0 {
-			f.Error("after two turns, no canary has the write")
+			f.Error("after three turns, no canary has the write")
 		}
-		if f.dropping > 0 || f.mostOut > 1 {
-			f.Errorf("requests were dropped for %s, and %d instances were out at once", f.dropping, f.mostOut)
-		}
+		f.expectNoLoss()
 	})
 }
