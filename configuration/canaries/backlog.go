@@ -15,21 +15,14 @@ import (
 // state in memory. Its methods need a state in which those layers are the same.
 type backlog struct {
 	*record
-	around rollouts.Around
-	fits   SchemaCheck
+	changes
+	fits SchemaCheck
 
 	keys    []backlogKey // in order
 	restore uint64       // of the store; 0 if there is none
 
-	changes version // of unfinished rollouts
-	undone  version // the changes that rollouts have taken back
-	// shelved has both, and the writes that they have replaced. No canary tries or releases them. The
-	// value before a correction is the bad one, so those whom stages hold back must not get it.
-	shelved version
-
 	released version // Released with the writes that need no canary, but without shelved ones
 	free     version // those of them that a canary gets in the midst of its trial
-	granted  version // changes, unless they break a schema without the writes that wait
 }
 
 // backlogKey is a key whose newest write some instance must not get.
@@ -43,14 +36,11 @@ type SchemaCheck func(s *fsm.State, changes []history.KeyChange) bool
 
 // readBacklog takes time for the keys that were written since the release, and not for the others.
 func (x *Index) readBacklog(s *fsm.State, r *record) *backlog {
-	b := &backlog{record: r, around: rollouts.FindAround(s, r.Layers), fits: x.Fits, restore: restoreOf(s)}
-	unfinished, undone, done := b.around.Changes()
-	b.changes, b.undone = only(unfinished...), only(undone...)
-	b.shelved = b.changes.union(b.undone)
+	b := &backlog{record: r, changes: findChanges(s, r.Layers), fits: x.Fits, restore: restoreOf(s)}
 	b.released = r.Released.without(b.shelved)
 	base := b.released
 	for _, t := range r.Trials {
-		if t.Departure == nil && !t.Rests { // its canary may lack released writes too
+		if t.Departure == nil { // its canary may lack released writes too
 			base = base.without(t.Values.gaps())
 		}
 	}
@@ -64,13 +54,9 @@ func (x *Index) readBacklog(s *fsm.State, r *record) *backlog {
 	}
 	slices.SortFunc(b.keys, func(a, b backlogKey) int { return strings.Compare(a.key+"\x00"+b.layer, b.key+"\x00"+a.layer) })
 	b.keys = slices.CompactFunc(b.keys, func(a, b backlogKey) bool { return a.key == b.key }) // the longest layer stays
-	for _, k := range b.keys {
-		lacking := k.after(b.released)
-		if n := slices.IndexFunc(lacking, b.changes.union(b.undone).has); n >= 0 {
-			b.shelved = b.shelved.union(only(lacking[n:]...))
-		}
-	}
-	b.releaseWithoutCanary(s, only(done...))
+	corrected := b.shelveReplaced()
+	b.releaseWithoutCanary(s)
+	b.grant(s, corrected)
 	return b
 }
 
@@ -88,7 +74,7 @@ func lackedWrites(s *fsm.State, e *fsm.Entry, v version) (writes []uint64) {
 }
 
 // releaseWithoutCanary adds the writes that need none. Nodes do that by themselves, so these writes wait for no leader.
-func (b *backlog) releaseWithoutCanary(s *fsm.State, done version) {
+func (b *backlog) releaseWithoutCanary(s *fsm.State) {
 	var exempt []uint64
 	accepted := map[string]uint64{}
 	for _, layer := range b.Layers {
@@ -100,12 +86,12 @@ func (b *backlog) releaseWithoutCanary(s *fsm.State, done version) {
 		e := s.Entry(k.key)
 		for _, write := range k.after(b.released) {
 			value, _ := s.TreeValueAt(e, write)
-			if history.IsUrgent(value) || done.has(write) || write <= accepted[k.layer] || b.Down && !b.isTried(write) {
+			if history.IsUrgent(value) || b.done.has(write) || write <= accepted[k.layer] || b.Down && !b.isTried(write) {
 				exempt = append(exempt, write)
 			}
 		}
 	}
-	b.free = b.free.union(b.thatFit(s, b.released, exempt)).without(b.changes).without(b.undone)
+	b.free = b.free.union(b.thatFit(s, b.released, exempt)).without(only(b.unfinished...)).without(b.undone)
 	b.released = b.released.union(b.free)
 
 	changeNothing := b.writesWhere(s, func(e *fsm.Entry) bool {
@@ -123,10 +109,6 @@ func (b *backlog) releaseWithoutCanary(s *fsm.State, done version) {
 		_, isKnown := b.released.valueOf(s, e)
 		return !isKnown && !b.suspects(e.Key)
 	}))
-
-	if b.keepsSchemas(s, b.released, b.released.union(b.changes)) {
-		b.granted = b.changes
-	}
 }
 
 // thatFit returns those writes that can be added to base without breaking a schema.
@@ -222,7 +204,7 @@ func (b *backlog) unreleased(s *fsm.State, v version) []uint64 {
 
 // newest returns the values for a canary that tries all writes after a revision.
 func (b *backlog) newest(s *fsm.State, after uint64) version {
-	return b.released.union(between(after, s.Revision()).without(b.shelved))
+	return b.released.union(between(after, s.Revision()).without(b.shelved), only(b.unfinished...))
 }
 
 // changesFor returns how to turn the newest keys into those of v. gone has the keys whose values the store lacks.

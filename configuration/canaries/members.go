@@ -82,6 +82,16 @@ func (m *member) hasPassedWith(write uint64) bool {
 	return write <= m.Running && m.Running <= m.written && !slices.Contains(m.RunningHeld, write)
 }
 
+// lastCrashOf returns the revision of the newest report of a process that has crashed, or 0.
+func lastCrashOf(members []*member) (revision uint64) {
+	for _, m := range members {
+		if m.hasEnded && !m.isOrderly {
+			revision = max(revision, m.written)
+		}
+	}
+	return revision
+}
+
 // canTry is false for a parent that leaves the check to its children. It waits like the others, and proves nothing.
 func (m *member) canTry() bool { return !m.OnlyForks }
 

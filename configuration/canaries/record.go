@@ -26,6 +26,8 @@ type record struct {
 
 	Down   bool  `json:"down,omitempty"`   // the released values fail, or have never worked, and nobody is healthy
 	IdleMs int64 `json:"idleMs,omitempty"` // since when no instance runs; 0 while one does
+
+	revision uint64 // at which it was stored; 0 if it wasn't
 }
 
 // trial is the place of a canary.
@@ -57,7 +59,7 @@ type failure struct {
 type departure struct {
 	LastReport uint64 `json:"lastReport"` // its revision
 	AtMs       int64  `json:"atMs"`
-	IsOrderly  bool   `json:"orderly,omitempty"`
+	IsSuspect  bool   `json:"suspect,omitempty"` // it had begun, and nobody has asked it to stop
 }
 
 const maxMarks = 64
@@ -107,7 +109,7 @@ func decodeRecord(e *fsm.Entry) *record {
 	if e == nil || e.Now.Deleted {
 		return nil
 	}
-	var r record
+	r := record{revision: e.Now.Revision}
 	if json.Unmarshal(e.Now.Data, &r) != nil || len(r.Layers) > maxLayers || len(r.Trials) > 2 || r.service().RecordKey() != e.Key {
 		return nil
 	}

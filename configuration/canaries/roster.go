@@ -98,15 +98,16 @@ func (t *team) count(m *member, n int) {
 	}
 }
 
-// take returns the members of a service, and forgets those that have ended.
+// take returns the members of a service, and forgets those that have ended, except for the last one that has crashed.
 func (r *roster) take(service Service) []*member {
 	t := r.services[service]
 	if t == nil {
 		return nil
 	}
 	members := slices.Collect(maps.Values(t.members))
+	lastCrash := lastCrashOf(members)
 	for key, m := range t.members {
-		if m.hasEnded {
+		if m.hasEnded && (m.written != lastCrash || !t.hasRecord) {
 			r.drop(service, key)
 		}
 	}

@@ -82,7 +82,7 @@ func (x *Index) inheritFailures(s *fsm.State, service Service, r *record, now ti
 		return
 	}
 	r.Trials = []trial{{
-		Values: r.Released, SinceMs: now.UnixMilli(), Departure: &departure{AtMs: now.UnixMilli(), IsOrderly: true},
+		Values: r.Released, SinceMs: now.UnixMilli(), Departure: &departure{AtMs: now.UnixMilli()},
 		Failure: &failure{UpTo: slices.Max(failed), AtMs: now.UnixMilli(), Keys: marksOf(keys), IsReported: true},
 	}}
 	r.Released = r.Released.without(only(failed...))
@@ -151,15 +151,21 @@ func (x *Index) advance(s *fsm.State, r *record, members []*member, c clock) {
 // release adds all that anybody has passed with, and all that needs no canary.
 func (n *round) release(isWitness func(*member) bool) {
 	var passed version
+	add := func(m *member, v version) {
+		if slices.ContainsFunc(n.staged, m.hasPassedWith) { // that change may be the correction of a restored value
+			v = v.without(upTo(n.restore))
+		}
+		passed = passed.union(v)
+	}
 	for _, m := range n.members {
 		if isWitness(m) && m.Running > n.released.complete() {
-			passed = passed.union(m.passed(n.s))
+			add(m, m.passed(n.s))
 		}
 	}
 	for _, t := range n.Trials {
 		m, writes := n.canaryOf(&t), n.unreleased(n.s, t.Values)
 		if m != nil && len(writes) > 0 && all(writes, m.hasPassedWith) {
-			passed = passed.union(t.Values)
+			add(m, t.Values)
 		}
 	}
 	n.released = n.released.union(passed.without(n.shelved))
@@ -167,7 +173,10 @@ func (n *round) release(isWitness func(*member) bool) {
 		n.Released = n.tidy(n.s, n.released)
 	}
 	for i := range n.Trials {
-		if t := &n.Trials[i]; len(n.beyond(n.s, t.Values, n.free)) > 0 {
+		t := &n.Trials[i]
+		m := n.canaryOf(t)
+		// For one that refuses its values these are later writes, which it gets after the released values.
+		if isTrying := !t.Rests && (m == nil || !m.refusesValues()); isTrying && len(n.beyond(n.s, t.Values, n.free)) > 0 {
 			t.Values = n.tidy(n.s, t.Values.union(n.free))
 		}
 	}
@@ -201,8 +210,17 @@ func (n *round) isAhead(m *member) bool {
 		return false
 	}
 	return slices.ContainsFunc(n.keys, func(k backlogKey) bool {
-		return slices.ContainsFunc(k.after(n.released), func(write uint64) bool { return m.has(write) && !n.changes.has(write) })
+		return slices.ContainsFunc(k.after(n.released), func(write uint64) bool { return m.has(write) && !slices.Contains(n.unfinished, write) })
 	}) || n.awaitsRestore() && m.Revision >= n.restore
+}
+
+// hasReplacedWrite reports whether a member still has a value that a change corrects, so that it may fail anyway.
+func (n *round) hasReplacedWrite(m *member) bool {
+	return slices.ContainsFunc(n.keys, func(k backlogKey) bool {
+		lacking := k.after(n.released)
+		own := slices.IndexFunc(lacking, m.has)
+		return own >= 0 && n.shelved.has(lacking[own]) && !slices.Contains(n.unfinished, lacking[own])
+	})
 }
 
 // endTrials ends those whose writes are released or replaced. A second canary then becomes the first.
@@ -264,7 +282,8 @@ func (n *round) watch(place int) {
 	if isBroken && n.replace(place, (*member).isHealthy) {
 		return
 	}
-	if hasBegun && m.fails() {
+	fails := hasBegun && m.fails() && n.isUpToDate(m, t.Values)
+	if fails {
 		n.fail(t, true, m.State == wire.ConsumerRefused)
 	}
 	if t.Failure != nil && n.hasPassed(slowestStart, t.Failure.AtMs) {
@@ -272,7 +291,7 @@ func (n *round) watch(place int) {
 	}
 	switch {
 	case n.trialOf(m.id) != t: // it is the second canary too
-		if m.refusesValues() && all(n.unreleased(n.s, n.Trials[1].Values), m.has) && n.addLaterWrites(0) {
+		if m.refusesValues() && n.isUpToDate(m, n.Trials[1].Values) && n.addLaterWrites(0) {
 			n.Trials[1].Values = nil
 		}
 	case t.Rests:
@@ -288,7 +307,7 @@ func (n *round) watch(place int) {
 		if n.hasPassed(acceptWithin, t.SinceMs) && !n.replace(place, nil) {
 			n.fail(t, false, false)
 		}
-	case !m.fails() || !all(writes, m.has): // it is still busy with the last writes
+	case !fails: // it is still busy with the last writes
 	case m.refusesValues() && n.lacksReleased(m):
 		t.Rests = true
 	case place == 0 && m.refusesValues() && n.beginSecond(m):
@@ -297,12 +316,23 @@ func (n *round) watch(place int) {
 	}
 }
 
+// isUpToDate reports whether the report of a member is about some values, and not about earlier ones.
+func (n *round) isUpToDate(m *member, values version) bool {
+	values = values.without(n.shelved)
+	for e := range n.index.changedEntries(n.s, n.Layers, slices.Min(append([]uint64{m.Revision + 1}, m.Held...))-1) {
+		if value, _ := values.valueOf(n.s, e); value != nil && !m.has(value.Revision) {
+			return false
+		}
+	}
+	return true
+}
+
 // lacksReleased reports whether a member runs with other values than the released ones.
 func (n *round) lacksReleased(m *member) bool {
 	inUse := m.inUse(n.s)
 	for e := range n.index.changedEntries(n.s, n.Layers, inUse.complete()) {
 		own, isKnown := inUse.valueOf(n.s, e)
-		released, _ := n.released.union(n.granted).valueOf(n.s, e)
+		released, _ := n.released.union(n.granted.without(only(m.Held...))).valueOf(n.s, e)
 		if released != nil && !inUse.has(released.Revision) && !(isKnown && history.IsSameValue(own, released)) {
 			return true
 		}
@@ -333,17 +363,18 @@ func (n *round) fail(t *trial, isReported, isCertain bool) {
 func (n *round) fillPlace(place int, last *member) {
 	t := &n.Trials[place]
 	if t.Departure == nil {
-		t.Departure = &departure{LastReport: n.s.Revision(), AtMs: n.now.UnixMilli()}
+		t.Departure = &departure{LastReport: n.s.Revision(), AtMs: n.now.UnixMilli(), IsSuspect: true}
+		isReported := false
 		if last != nil {
-			t.Departure.LastReport, t.Departure.IsOrderly = last.written, last.isOrderly
+			hasBegun := slices.ContainsFunc(n.unreleased(n.s, t.Values), last.has)
+			t.Departure.LastReport, t.Departure.IsSuspect, isReported = last.written, hasBegun && !last.isOrderly, hasBegun && last.fails()
 		}
-		isReported := last != nil && last.fails() && slices.ContainsFunc(n.unreleased(n.s, t.Values), last.has)
-		if isReported || !t.Departure.IsOrderly {
+		if isReported || t.Departure.IsSuspect {
 			n.fail(t, isReported, true)
 		}
 	}
 	left := t.Departure
-	if !left.IsOrderly && !n.hasPassed(emptyFor, left.AtMs) {
+	if left.IsSuspect && !n.hasPassed(emptyFor, left.AtMs) {
 		return
 	}
 	successor := n.choose(func(m *member) bool {
@@ -395,7 +426,7 @@ func (n *round) beginTrials() {
 	}
 	t := trial{Report: m.id, Values: values, SinceMs: n.now.UnixMilli()}
 	if present := n.released.union(m.present().without(n.shelved)); len(n.unreleased(n.s, present)) > 0 {
-		if t.Values = present; m.fails() { // it has begun before the record knew it
+		if t.Values = present; m.fails() && n.isUpToDate(m, present) { // it has begun before the record knew it
 			n.fail(&t, true, m.State == wire.ConsumerRefused)
 		}
 	}
@@ -430,22 +461,21 @@ func (n *round) beginSecond(self *member) bool {
 func (n *round) choose(mayTake func(*member) bool) (best *member) {
 	// A second canary must not have the failed writes, and a first one is better off having them already.
 	isFirst := len(n.Trials) == 0
+	lastCrash := lastCrashOf(n.members) // a machine in a crash loop always has the youngest process
 	var bestFlaws []bool
 	for _, m := range n.running {
 		if n.trialOf(m.id) != nil || mayTake != nil && !mayTake(m) {
 			continue
 		}
-		flaws := []bool{n.isAhead(m) != isFirst, !m.isHealthy(), n.isInStage(m)}
+		flaws := []bool{
+			n.hasReplacedWrite(m), n.isAhead(m) != isFirst,
+			!m.isHealthy(), slices.ContainsFunc(n.staged, m.has), lastCrash != 0 && m.created > lastCrash,
+		}
 		if best == nil || cmp.Or(slices.CompareFunc(flaws, bestFlaws, compareBools), cmp.Compare(best.created, m.created)) < 0 {
 			best, bestFlaws = m, flaws
 		}
 	}
 	return best
-}
-
-// isInStage reports whether a member has the change of an unfinished rollout.
-func (n *round) isInStage(m *member) bool {
-	return slices.ContainsFunc(n.changes, func(change span) bool { return m.has(change[1]) })
 }
 
 // compareBools puts false first.

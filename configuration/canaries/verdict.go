@@ -128,7 +128,7 @@ func (h *holds) verdictFor(s *fsm.State, v Verdict, recordKey string, c Caller, 
 		report = nil
 	}
 	staged := h.around.HeldFrom(s, report)
-	hold := h.holdOf(s, gets.union(h.granted).without(h.undone), staged, isPinned)
+	hold := h.holdOf(s, h.withChanges(gets, staged), staged, isPinned)
 	v.IsUnproven = hold.isUnproven
 	if hold.gone != nil || len(hold.Held) > len(hold.staged) {
 		v.Hold = hold
@@ -173,7 +173,6 @@ type heldKey struct {
 
 // holdOf returns the hold for some values. With isPinned, the consumer must get no others if the store lacks them.
 func (h *holds) holdOf(s *fsm.State, v version, staged []uint64, isPinned bool) *Hold {
-	v = v.without(only(staged...))
 	id := []byte(fmt.Sprint(staged, isPinned, v.has(h.restore)))
 	for _, k := range h.keys { // reports differ in revisions that make no difference
 		lacking := k.after(v)
@@ -195,14 +194,22 @@ func (h *holds) holdOf(s *fsm.State, v version, staged []uint64, isPinned bool) 
 }
 
 func (h *holds) makeHold(s *fsm.State, v version, staged []uint64, isPinned bool) *Hold {
-	hold := &Hold{isUnproven: !all(h.beyond(s, h.released, v), h.changes.has)}
+	hold := &Hold{isUnproven: !all(h.beyond(s, h.released, v), only(h.unfinished...).has)}
 	if !v.has(h.restore) {
 		hold.gone = &GoneError{}
 	}
 	v = v.union(upTo(h.restore))
 	for _, k := range h.keys {
 		e, lacking := s.Entry(k.key), k.after(v)
-		if e == nil || len(lacking) == 0 {
+		if e == nil {
+			continue
+		}
+		if len(lacking) == 0 {
+			// A value that expires takes a lasting one away for good, so a canary tries the key's absence. Clients
+			// apply the keys of a response only if it holds some write back, and the record's own is one of no layer.
+			if e.Now.Leased && !h.released.has(k.writes[0]) && h.revision != 0 {
+				hold.keys, hold.Held = append(hold.keys, heldKey{key: k.key}), append(hold.Held, h.revision)
+			}
 			continue
 		}
 		old, isKnown := v.valueOf(s, e)

@@ -157,6 +157,9 @@ func (f *Fleet) collectFailure(x *failure) *failureFacts {
 // keys have changed again.
 func (sc *scope) lacksHeld(p *process, prefixes []string) bool {
 	return slices.ContainsFunc(p.version().held, func(revision uint64) bool {
+		if r := sc.rollout; r != nil && r.Changes > 0 && revision < r.Revision && p.version().has(r.Revision) {
+			return false // the write has failed at its canary, and the rollout judges only its own change
+		}
 		return sc.anyChanges(prefixes, func(c *changes) bool {
 			_, isCurrent := c.currentMs[revision]
 			return isCurrent && (p.State != wire.ConsumerRefused || c.newest == revision)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // Fleet has the consumers in one state of the store. Only one goroutine may use it.
@@ -68,7 +67,7 @@ type service struct {
 func Collect(s *fsm.State) *Fleet { return collectAt(s, time.Now()) }
 
 func collectAt(s *fsm.State, now time.Time) *Fleet {
-	return collectFrom(s, now, s.Entries(wire.RolloutPrefix, ""))
+	return collectFrom(s, now, besideCanaryRecords(s.Entries))
 }
 
 func collectFrom(s *fsm.State, now time.Time, entries iter.Seq[*fsm.Entry]) *Fleet {
@@ -204,7 +203,7 @@ func (f *Fleet) everHealthy(s *service) []version {
 // One change can write the layers of several services, so it also reads the reports that were not collected.
 func (f *Fleet) refusedChanges() map[uint64]bool {
 	refused := map[uint64]bool{}
-	for e := range f.s.ScanEntries(wire.RolloutPrefix, "") {
+	for e := range besideCanaryRecords(f.s.ScanEntries) {
 		if !mayHaveRefused(e) {
 			continue
 		}

@@ -2,6 +2,7 @@ package rollouts_test
 
 import (
 	"math/rand/v2"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -61,10 +62,13 @@ func exceptMarked() []cmp.Option {
 			if a.Prefix == "" || b.Prefix == "" {
 				a.Prefix, a.Revision = b.Prefix, b.Revision
 			}
+			if a.MoreKeys != b.MoreKeys && int64(len(a.Keys))+a.MoreKeys == int64(len(b.Keys))+b.MoreKeys {
+				a.Keys, a.MoreKeys = b.Keys, b.MoreKeys
+			}
 			if strings.HasPrefix(a.Failure, b.Failure) || strings.HasPrefix(b.Failure, a.Failure) { // without its details
 				a.Failure = b.Failure
 			}
-			return a == b
+			return reflect.DeepEqual(a, b)
 		}),
 		cmp.Comparer(func(a, b wire.Rollout) bool {
 			if a.HiddenIn+b.HiddenIn != "" {

@@ -155,7 +155,7 @@ func (sc *scope) findPlaces(p *wire.StageProgress, all []judged) (places []place
 // ends all reports, and so proves nothing.
 func (sc *scope) missesSuccessor() bool {
 	missed := maps.Clone(sc.rollout.Stages.Successors)
-	for e := range sc.s.ScanEntries(wire.RolloutPrefix, "") {
+	for e := range besideCanaryRecords(sc.s.ScanEntries) {
 		if len(missed) == 0 {
 			break
 		}

@@ -77,7 +77,8 @@ func (tr *Transcript) Add(at fsm.Position, entry []byte) {
 		restore.Image = tr.readImage()
 	}
 	d := tr.batch.Apply(at, c)
-	changes, wallMs := tr.batch.Changes(), c.Stamp.WallMs
+	isRecord := func(c fsm.Change) bool { return fsm.IsCanaryRecord(c.Key) } // only a leader can write those
+	changes, wallMs := slices.DeleteFunc(slices.Clone(tr.batch.Changes()), isRecord), c.Stamp.WallMs
 	if restores && d.Outcome == fsm.OutcomeApplied {
 		tr.mentioned[d.Revision] = true
 		tr.addRestore(restore.Image, event{wallMs, d.Revision, "restore"})
