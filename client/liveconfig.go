@@ -72,6 +72,7 @@ type LiveConfig[T any] struct {
 	source  *configSource
 	cache   configCache
 	store   string
+	heard   uint64                // the revision of the last answer
 	warned  map[bind.Warning]bool // about the last document that was decoded
 	good    configDocument        // of current
 	torn    bool                  // the last call of OnChange has failed, so the program may have parts of two values
@@ -231,12 +232,15 @@ func (l *LiveConfig[T]) receive(a *configAnswer) {
 	tree := subject{&Tree{Revision: a.Revision, Held: a.Held, Canary: a.Canary}, &document}
 	before := l.refusal
 	isNew := !l.bindsAlike(document, before.document)
+	isOnlyHeldBack := !isNew && l.retries.answer == nil && len(a.Held) > 0 && slices.Max(a.Held) > l.heard
+	l.heard = a.Revision
 	switch {
 	case a.verdict != nil:
 		l.refusal = configRefusal{why: a.verdict}
 	case l.isCurrent(document) && !l.torn:
 		l.good = document
 		l.refusal = configRefusal{}
+	case isOnlyHeldBack: // the write may be the undo, which must not bring the refused values once more
 	default:
 		if a.SkipTrying && !a.Canary {
 			l.reporter.endQuiet()

@@ -100,10 +100,16 @@ func TestLiveConfigRetriesOfABadValue(t *testing.T) {
 			}
 		}
 		time.Sleep(5 * time.Second)
-		if got := checkState(t, c, wire.ConsumerRefused).Failed; got != bad {
+		// A canary gets the later writes only after its refusal, and they have their own retries.
+		if got := checkState(t, c, wire.ConsumerTrying).Failed; got != bad {
 			t.Errorf("it blames revision %d, want %d", got, bad)
 		}
+		time.Sleep(21 * time.Second)
+		if got := checkState(t, c, wire.ConsumerRefused).Failed; got != bad {
+			t.Errorf("after the later writes it blames revision %d, want %d", got, bad)
+		}
 		setMode(t, c, "corrected")
+		time.Sleep(time.Second) // its probation
 		checkState(t, c, wire.ConsumerHealthy)
 		checkIdle("after the correction")
 

@@ -27,7 +27,11 @@ func TestReportLease(t *testing.T) {
 	allChangeTo := func(mode string, revision uint64) {
 		t.Helper()
 		for _, p := range programs {
-			s.changes(p, mode)
+			p.says(s.t, "accept") // in advance, because the others wait for the canary
+		}
+		for _, p := range programs {
+			s.expect(p, "check", mode)
+			s.expect(p, "change", mode)
 			s.awaitReport(p, wire.ConsumerHealthy, revision)
 		}
 	}

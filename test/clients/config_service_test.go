@@ -119,6 +119,21 @@ func (s *configService) checks(p *consumer, mode, verdict string) {
 	p.says(s.t, verdict)
 }
 
+// refusesUntil refuses any number of checks of one mode, and returns when the check of the next one has begun.
+func (s *configService) refusesUntil(p *consumer, mode, next string) {
+	s.t.Helper()
+	for {
+		switch got, _ := receive(s.t, p.name+" checks "+next, p.shown); got {
+		case "check " + next + " " + largeID:
+			return
+		case "check " + mode + " " + largeID:
+			p.says(s.t, "no")
+		default:
+			s.t.Fatalf("%s has printed %q, want a check of %s or %s", p.name, got, mode, next)
+		}
+	}
+}
+
 func (s *configService) changes(p *consumer, mode string) {
 	s.t.Helper()
 	s.checks(p, mode, "accept")

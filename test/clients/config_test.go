@@ -154,7 +154,8 @@ func retriesChecks(s *configService) {
 	s.expect(p, "check", "bad")
 	later := s.put("web/mode", "later")
 	p.says(s.t, "no")
-	s.checks(p, "later", "away")
+	s.refusesUntil(p, "bad", "later") // a canary gets later writes only once it has failed
+	p.says(s.t, "away")
 	s.checks(p, "later", "away")
 	if r := s.awaitReport(p, wire.ConsumerRefused, later); r.Failed < bad || r.Failed >= later {
 		s.t.Errorf("it blames revision %d, want %d", r.Failed, bad)

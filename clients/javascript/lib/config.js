@@ -28,6 +28,7 @@ export class Config {
   #refused; // the identity of the last offer and the reason, if it was refused
   #saved; // the identity in the cache
   #store;
+  #revision = 0; // of the last report
   #trouble; // why the store gives no offers
 
   /**
@@ -136,6 +137,10 @@ export class Config {
    */
   async #consider(offer) {
     const { flaw, identity } = offer;
+    if (this.#isOnlyHeldBack(offer)) {
+      await this.#report("refused", offer, this.#refused.reason);
+      return { isNew: false };
+    }
     this.#retries.offer = undefined;
     if (offer.store !== this.#store) this.#retries.first = undefined;
     if (flaw) return this.#refuse(offer, flaw, flaw.message);
@@ -158,6 +163,15 @@ export class Config {
     if (!offer.canary) await this.#saveCache(offer);
     await this.#report("healthy", offer);
     return undefined;
+  }
+
+  /**
+   * A write that is held back may be the undo, which must not bring refused values once more.
+   * @param {ConfigOffer} offer
+   */
+  #isOnlyHeldBack({ flaw, identity, held }) {
+    if (flaw || this.#retries.offer || identity !== this.#refused?.identity) return false;
+    return held.some((revision) => revision > this.#revision);
   }
 
   /** @param {ConfigOffer} offer @param {unknown} error @param {string} reason */
@@ -229,6 +243,7 @@ export class Config {
     const reset = store !== this.#store &&
       { running: 0, runningHeld: undefined, tried: { revision: 0 } };
     this.#store = store;
+    this.#revision = revision;
     const tried = state !== "healthy" && { tried: { revision, held } };
     const fields = { store, revision, held, canary, reason, ...reset, ...tried };
     return this.#reporter.send(state, fields);

@@ -171,6 +171,7 @@ class _Follower:
         self._refused = "", ""  # the digest of the last offer and the reason, if it was refused
         self._saved = ""  # the digest in the cache
         self._store: str | None = None
+        self._revision = 0  # of the last report
         self._failed: int | None = None  # the first revision refused since it was healthy
         self._trouble = ""  # why the store gives no offers
         self._retries = CheckRetries(options.retry_check_for)
@@ -283,12 +284,20 @@ class _Follower:
             polls = not ended_early
             if ended_early:  # at a node that shuts down, or behind a proxy that allows no polls
                 _cancel.sleep(next(pauses))
+            elif offer and self._is_only_held_back(offer):
+                self._report("refused", offer, self._refused[1])
             elif offer := offer or self._retries.due_offer():
                 known = self._refused
                 refusal = self._consider(offer)
                 if refusal and self._refused != known:
                     self._warn(refusal, f"refused revision {offer.revision}, keeping older values")
             self._readable_at = 0
+
+    def _is_only_held_back(self, offer: Offer) -> bool:
+        """A write that is held back may be the undo, which must not bring refused values again."""
+        if offer.flaw or self._retries.offer or offer.digest != self._refused[0]:
+            return False
+        return max(offer.held, default=0) > self._revision
 
     def _consider(self, offer: Offer) -> Exception | None:
         """Use an offer if the program accepts it, and report. Return its refusal."""
@@ -388,6 +397,7 @@ class _Follower:
 
     def _report(self, state: str, offer: Offer, reason: str = "") -> None:
         fields: dict[str, object] = {}
+        self._revision = offer.revision
         if offer.store != self._store:  # the revisions of another store mean nothing
             self._store = offer.store
             self._failed = None

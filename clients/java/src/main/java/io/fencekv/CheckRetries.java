@@ -40,6 +40,10 @@ final class CheckRetries {
     }
   }
 
+  boolean isScheduled() {
+    return scheduled;
+  }
+
   void cancel() {
     scheduled = false;
   }

@@ -297,6 +297,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
   private void receive(ConfigSource.Answer answer) {
     lock.lock();
     try {
+      final boolean isOnlyHeldBack = isOnlyHeldBack(answer);
       retries.cancel();
       if (newest != null && !newest.position().storeId().equals(answer.position().storeId())) {
         retries.takeFirst(); // its revision means nothing in another store
@@ -310,7 +311,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
         refuse(new Refusal(null, empty, ConfigValues.reasonOf(empty)));
       } else if (values.areOf(answer.document())) {
         refusal = null;
-      } else {
+      } else if (!isOnlyHeldBack) {
         tryNewest();
       }
       if (refusal == null) {
@@ -321,6 +322,15 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     } finally {
       lock.unlock();
     }
+  }
+
+  /** A write that is held back may be the undo, which must not bring refused values once more. */
+  private boolean isOnlyHeldBack(ConfigSource.Answer answer) {
+    if (answer.document() == null || !isRefused(answer.document()) || retries.isScheduled()) {
+      return false;
+    }
+    long heard = newest.position().revision();
+    return answer.held().stream().anyMatch(write -> Long.parseLong(write.toString()) > heard);
   }
 
   /** Optional layers are empty in a cluster that has yet to be filled. Nobody has deleted them. */
