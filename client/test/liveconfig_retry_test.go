@@ -91,6 +91,7 @@ func TestLiveConfigRetriesOfABadValue(t *testing.T) {
 			}
 		}
 
+		time.Sleep(time.Second) // the store learns that the first values work
 		setMode(t, c, "bad")
 		bad := checkState(t, c, wire.ConsumerTrying).Revision
 		for _, value := range []string{"a", "b", "c"} {
@@ -104,10 +105,8 @@ func TestLiveConfigRetriesOfABadValue(t *testing.T) {
 		if got := checkState(t, c, wire.ConsumerTrying).Failed; got != bad {
 			t.Errorf("it blames revision %d, want %d", got, bad)
 		}
-		time.Sleep(21 * time.Second)
-		if got := checkState(t, c, wire.ConsumerRefused).Failed; got != bad {
-			t.Errorf("after the later writes it blames revision %d, want %d", got, bad)
-		}
+		time.Sleep(25 * time.Second)
+		checkMode(t, config, "first", "<nil>") // after a second refusal, it gets them without the bad value
 		setMode(t, c, "corrected")
 		time.Sleep(time.Second) // its probation
 		checkState(t, c, wire.ConsumerHealthy)
