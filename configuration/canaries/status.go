@@ -3,10 +3,12 @@ package canaries
 import (
 	"cmp"
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -26,8 +28,7 @@ func List(s *fsm.State, prefix string, now time.Time, mayRead func(key string) b
 // makes the status refused, also if its process has ended.
 func AddToStatus(s *fsm.State, status *wire.RolloutStatus, now time.Time, mayRead func(key string) bool) {
 	status.Canaries = List(s, status.Prefix, now, mayRead)
-	// Pipelines judge their change by the state, and a write that waits is not to its blame.
-	if !slices.ContainsFunc(status.Canaries, isRefused) || status.Rollout != nil && rollouts.IsUnfinished(status.Rollout.Phase) {
+	if !slices.ContainsFunc(status.Canaries, isRefused) || status.State == wire.RolloutStuck {
 		return
 	}
 	if status.State = wire.RolloutRefused; status.Change != nil {
@@ -35,24 +36,42 @@ func AddToStatus(s *fsm.State, status *wire.RolloutStatus, now time.Time, mayRea
 	}
 }
 
-// AddToTrees is AddToStatus for the result of rollouts.Trees.
-func AddToTrees(s *fsm.State, trees []wire.FollowedTree, now time.Time, mayRead func(key string) bool) {
+// AddToTrees is AddToStatus for the result of rollouts.Trees. It adds the layers of a service whose instances have all
+// ended while a write fails. It returns the worst trees up to a limit, and the number of all.
+func AddToTrees(s *fsm.State, trees []wire.FollowedTree, limit int, now time.Time, mayRead func(key string) bool) ([]wire.FollowedTree, int) {
 	l := newLister(s, now, mayRead)
-	for i := range trees {
-		t := &trees[i]
-		t.Canaries = l.list(t.Prefix)
-		if !slices.ContainsFunc(t.Canaries, isRefused) || t.State == wire.RolloutStuck {
+	refused := map[string]bool{}
+	for _, r := range l.records {
+		if !r.hasFailure() || !slices.ContainsFunc(l.canariesOf(r), isRefused) {
 			continue
 		}
-		if t.State = wire.RolloutRefused; t.Change != nil {
-			t.Change.State = wire.RolloutRefused
+		for _, layer := range r.Layers {
+			refused[layer] = refused[layer] || rollouts.IsPrintablePrefix(layer) && mayRead(layer) && r.follows(s, layer)
 		}
 	}
+	for i := range trees {
+		t := &trees[i]
+		if refused[t.Prefix] && t.State != wire.RolloutStuck {
+			if t.State = wire.RolloutRefused; t.Change != nil {
+				t.Change.State = wire.RolloutRefused
+			}
+		}
+		delete(refused, t.Prefix)
+	}
+	for _, layer := range slices.Sorted(maps.Keys(refused)) {
+		if refused[layer] {
+			trees = append(trees, wire.FollowedTree{Prefix: layer, State: wire.RolloutRefused, Revision: history.LastChange(s, layer)})
+		}
+	}
+	rollouts.SortTrees(trees)
+	worst := trees[:min(len(trees), limit)]
+	for i := range worst {
+		worst[i].Canaries = l.list(worst[i].Prefix)
+	}
+	return worst, len(trees)
 }
 
-func isRefused(c wire.Canary) bool {
-	return c.State == wire.ConsumerRefused || c.State == wire.ConsumerLost
-}
+func isRefused(c wire.Canary) bool { return c.HasFailed() }
 
 // lister describes each service at most once.
 type lister struct {
@@ -101,13 +120,9 @@ func records(s *fsm.State) iter.Seq[*fsm.Entry] {
 
 func (l *lister) list(prefix string) (all []wire.Canary) {
 	for _, r := range l.records {
-		if !r.follows(l.s, prefix) {
-			continue
+		if r.follows(l.s, prefix) {
+			all = append(all, l.canariesOf(r)...)
 		}
-		if _, isKnown := l.described[r]; !isKnown {
-			l.described[r] = l.describe(r)
-		}
-		all = append(all, l.described[r]...)
 	}
 	slices.SortFunc(all, func(a, b wire.Canary) int {
 		return cmp.Or(
@@ -125,6 +140,13 @@ func (r *record) follows(s *fsm.State, prefix string) bool {
 		overlaps := strings.HasPrefix(layer, prefix) || strings.HasPrefix(prefix, layer)
 		return overlaps && rollouts.MayFollow(s, r.Sender, layer)
 	})
+}
+
+func (l *lister) canariesOf(r *record) []wire.Canary {
+	if _, isKnown := l.described[r]; !isKnown {
+		l.described[r] = l.describe(r)
+	}
+	return l.described[r]
 }
 
 func (l *lister) describe(r *record) (all []wire.Canary) {

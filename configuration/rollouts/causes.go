@@ -214,7 +214,7 @@ func (f *Fleet) planUndo(c *cause) (undos []wire.Undo, noUndo string) {
 	}
 	for _, layer := range slices.Sorted(maps.Keys(revisions)) {
 		only := slices.Compact(slices.Sorted(slices.Values(revisions[layer])))
-		if !isPrintablePrefix(layer) || len(only) > history.MaxReverted {
+		if !IsPrintablePrefix(layer) || len(only) > history.MaxReverted {
 			return nil, whyTooWide
 		}
 		changes, err := history.Revert(f.s, layer, only)

@@ -25,7 +25,7 @@ func (mayRead viewer) hideInRollout(r *wire.Rollout) {
 
 // reportsOf returns a prefix that covers the reports and the record of a tree. It doesn't name a hidden tree.
 func (mayRead viewer) reportsOf(tree string) string {
-	if !isPrintablePrefix(tree) || !mayRead.mayReadAll(tree) {
+	if !IsPrintablePrefix(tree) || !mayRead.mayReadAll(tree) {
 		return wire.RolloutPrefix
 	}
 	return wire.RolloutPrefix + tree

@@ -33,7 +33,7 @@ func Trees(s *fsm.State, now time.Time, mayRead func(key string) bool) ([]wire.F
 	trees := []wire.FollowedTree{}
 	var all []*row
 	for _, prefix := range slices.Sorted(maps.Keys(byPrefix)) {
-		if !isPrintablePrefix(prefix) || !mayRead(prefix) {
+		if !IsPrintablePrefix(prefix) || !mayRead(prefix) {
 			continue
 		}
 		sc := f.newScope(prefix)
@@ -63,14 +63,19 @@ func Trees(s *fsm.State, now time.Time, mayRead func(key string) bool) ([]wire.F
 			f.newScope(tree.Prefix).addSuspect(tree.Change, causes)
 		}
 	}
-	slices.SortFunc(trees, func(a, b wire.FollowedTree) int {
-		return cmp.Or(urgency(&b)-urgency(&a), strings.Compare(a.Prefix, b.Prefix))
-	})
+	SortTrees(trees)
 	return trees, v.hideInCauses(causes)
 }
 
-// isPrintablePrefix is needed because a report can name anything, and names end up in terminals.
-func isPrintablePrefix(prefix string) bool {
+// SortTrees puts the worst first.
+func SortTrees(trees []wire.FollowedTree) {
+	slices.SortFunc(trees, func(a, b wire.FollowedTree) int {
+		return cmp.Or(urgency(&b)-urgency(&a), strings.Compare(a.Prefix, b.Prefix))
+	})
+}
+
+// IsPrintablePrefix is needed because a report can name anything, and names end up in terminals.
+func IsPrintablePrefix(prefix string) bool {
 	return strings.HasSuffix(prefix, "/") && oneLine(prefix, fsm.MaxKeyBytes) == prefix
 }
 

@@ -96,6 +96,9 @@ func HasOnlySickMachines(s *wire.RolloutStatus) bool {
 	if slices.ContainsFunc(s.Causes, func(c wire.Cause) bool { return c.Found }) {
 		return false
 	}
+	if slices.ContainsFunc(s.Canaries, func(c wire.Canary) bool { return c.HasFailed() }) {
+		return false
+	}
 	works := map[string]bool{}
 	for _, c := range s.Consumers {
 		checksItself := c.HasCheck && !c.OnlyForks

@@ -54,7 +54,7 @@ func commandImports() rule {
 
 // handlerImports does the same for httpapi, so that a handler for keys can't reach one for members.
 func handlerImports() rule {
-	return layersRule("imports of handlers", "httpapi/internal/", []string{"admit", "expiry", "login", "view", "problem", "call", "access", "metrics", "answer", "store", "unseen"})
+	return layersRule("imports of handlers", "httpapi/internal/", []string{"admit", "expiry", "login", "view", "problem", "call", "access", "metrics", "answer", "store", "unseen", "releases"})
 }
 
 // layersRule lets each shared package under root import those before it, and the others all shared ones.

@@ -139,8 +139,8 @@ func (h *Handlers) ListRollouts(w http.ResponseWriter, c *call.Call) error {
 	trees, causes := rollouts.Trees(state, h.Access.Clock.Now(), mayRead)
 	page.Causes = causes
 	page.Unseen, page.MoreUnseen = h.Unseen.List(state, c.Who, "")
-	page.Trees, page.MoreTrees = trees[:min(limit, len(trees))], int64(max(0, len(trees)-limit))
-	canaries.AddToTrees(state, page.Trees, h.Access.Clock.Now(), mayRead)
+	trees, count := canaries.AddToTrees(state, trees, limit, h.Access.Clock.Now(), mayRead)
+	page.Trees, page.MoreTrees = trees, int64(count-len(trees))
 	var allCanaries []wire.Canary
 	for _, t := range page.Trees {
 		allCanaries = append(allCanaries, t.Canaries...)

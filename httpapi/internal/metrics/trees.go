@@ -40,7 +40,8 @@ func (c treeCollector) Collect(to chan<- prometheus.Metric) {
 	s, _ := c.node.Stale()
 	now, readsAll := expiry.ClockOf(c.node).Now(), func(string) bool { return true }
 	trees, causes := rollouts.Trees(s, now, readsAll)
-	to <- prometheus.MustNewConstMetric(followedTrees, prometheus.GaugeValue, float64(len(trees)))
+	trees, count := canaries.AddToTrees(s, trees, maxTrees, now, readsAll)
+	to <- prometheus.MustNewConstMetric(followedTrees, prometheus.GaugeValue, float64(count))
 	to <- prometheus.MustNewConstMetric(rolloutCache, prometheus.GaugeValue, float64(rollouts.CacheBytes()))
 	counted, sick := map[[2]string]float64{}, map[[2]string]float64{}
 	for _, cause := range causes {
@@ -56,8 +57,6 @@ func (c treeCollector) Collect(to chan<- prometheus.Metric) {
 	for labels, n := range counted {
 		to <- prometheus.MustNewConstMetric(refusalCauses, prometheus.GaugeValue, n, labels[:]...)
 	}
-	trees = trees[:min(len(trees), maxTrees)]
-	canaries.AddToTrees(s, trees, now, readsAll)
 	for labels, n := range countWaiting(trees) {
 		to <- prometheus.MustNewConstMetric(canaryWaiting, prometheus.GaugeValue, n, labels[:]...)
 	}
