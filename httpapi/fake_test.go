@@ -236,6 +236,10 @@ func (n *fakeNode) Watch(ctx context.Context, prefix string, after uint64) (*wat
 	return n.hub.Watch(ctx, prefix, after)
 }
 
+func (n *fakeNode) Recent(after, upTo uint64) ([]*watch.Event, bool) {
+	return n.hub.Recent(after, upTo)
+}
+
 func (n *fakeNode) WatchListed(ctx context.Context, prefix string, after uint64) (*watch.Watcher, error) {
 	return n.hub.WatchListed(ctx, prefix, after)
 }

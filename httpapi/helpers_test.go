@@ -57,8 +57,6 @@ func newHandler(t *testing.T, cfg httpapi.Config) checkedHandler {
 	if err != nil {
 		t.Fatal(err)
 	}
-	go handler.Lead()
-	t.Cleanup(handler.Drain)
 	return checkedHandler{handler, apicheck.New(t)}
 }
 

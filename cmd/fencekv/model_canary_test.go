@@ -24,21 +24,22 @@ const (
 	lateFailure    exception = "Late failure"
 	writeInOutage  exception = "Write in an outage"
 	lostCanary     exception = "Lost canary"
+	secondCanary   exception = "Second canary"
 	startInRestore exception = "Start after a restore"
-	undoneFix      exception = "Undone correction"
 	failedCanary   exception = "Canary breaks"
 )
 
 const (
 	canaryDelay = 2 * time.Second  // that a good write may take longer
-	lostPlace   = 5 * time.Minute  // for which a canary that has ended keeps its place
+	emptyPlace  = 30 * time.Second // for which the place of a canary that has died stays empty
+	threeChecks = 10 * time.Second // from a first failed check until the second canary may begin
 	restoreWait = 20 * time.Second // for which a start may wait while the canary of a restore has not passed
 )
 
 // writeStories have writes that no pipeline watches.
 var writeStories = []func(*world){
 	(*world).drawBadWrite, (*world).drawLostCanary, (*world).drawStagedCorrection, (*world).drawReturnOfOldValue,
-	(*world).drawGoodWrites,
+	(*world).drawGoodWrites, (*world).drawWritesBesideFailure, (*world).drawDeadlyValue,
 }
 
 // If this fails, a bad write breaks a service, or a good one is held up, with one kind of consumer.
@@ -173,6 +174,7 @@ func (w *world) drawBadWrite() {
 			func() { w.scaleUp(s) },
 			func() { w.stop(drawFrom(w, s.instances...), false) },
 			func() { w.stop(canary, false) },
+			func() { w.restartAll(s) },
 			func() { w.cutPower(canary) },
 			func() { w.change(w.drawWrite(s, "color")) },
 			func() {
@@ -211,14 +213,60 @@ func (w *world) drawLostCanary() {
 	s := w.drawWriteFleet()
 	bad, canary := w.beginBadWrite(s)
 	w.stop(canary, true)
-	time.Sleep(lostPlace - expiry)
+	w.pass(4 * emptyPlace)
 	w.check(func() {
 		if bad.victims() > len(w.services) {
-			w.breaks(badWriteStops, "%s has a second canary at once", bad.value)
+			w.breaks(badWriteStops, "a running instance gets %s, although its canary has reported a failure", bad.value)
 		}
 	})
-	w.pass(2 * expiry)
 	w.endBadWrite(bad, bad.written)
+}
+
+func (w *world) restartAll(s *fleetService) {
+	for _, i := range s.instances {
+		w.stop(i, false)
+	}
+}
+
+// drawWritesBesideFailure writes other keys while a write fails: a kill switch, an urgent one, or another bad value.
+func (w *world) drawWritesBesideFailure() {
+	s := w.drawWriteFleet()
+	bad, _ := w.beginBadWrite(s)
+	if w.oneIn(3) {
+		worse := w.change(&fleetChange{layer: s.own(), name: "size", method: "put", sickens: true, failsAfter: atStart})
+		w.pass(threeChecks + healthyWithin)
+		w.check(func() { w.countSpread(worse, worse.written) })
+		w.mustRun(fmt.Sprintf("rollback %s --only %d", worse.layer, worse.revision))
+		w.endBadWrite(bad, bad.written)
+		return
+	}
+	good := &fleetChange{layer: s.own(), name: "color", method: drawFrom(w, "put", "now")}
+	w.begin(good)
+	lacks := func(i *instance) bool { return !i.values().has(good) }
+	tally.add("checked: promise "+goodWriteArrives, 1)
+	if !w.await(threeChecks+2*w.slowestDelivery(), func() bool { return !slices.ContainsFunc(s.instances, lacks) }) {
+		v := w.look(s.own())
+		w.check(func() { w.breaks(goodWriteArrives, "%s waits behind %s: %s", good.value, bad.value, v) })
+	}
+	w.await(time.Minute, func() bool { return good.exited })
+	w.endBadWrite(bad, bad.written)
+}
+
+// drawDeadlyValue writes a value that kills in silence before the first check, and nobody starts the dead again.
+func (w *world) drawDeadlyValue() {
+	s := &fleetService{name: "web", kind: drawFrom(w, followers...), checked: w.oneIn(2), parallel: 1}
+	w.deploy(s, 5)
+	w.recover()
+	bad := w.change(&fleetChange{layer: s.own(), name: "size", method: "put", failsAfter: deadly})
+	w.pass(20 * emptyPlace)
+	w.expectOutput("rollout status cfg/web/", wire.ExitRollout, fmt.Sprint("--only ", bad.revision))
+	w.check(func() { w.countSpread(bad, bad.written) })
+	w.mustRun(fmt.Sprintf("rollback %s --only %d", bad.layer, bad.revision))
+	w.locked(func() {
+		for _, i := range s.instances {
+			i.start()
+		}
+	})
 }
 
 // drawStagedCorrection corrects a bad write in stages. Those who are held back must not get the value before that.
@@ -455,24 +503,30 @@ func (w *world) excuseOf(p *program, earlier []*program, bad *fleetChange) excep
 	}
 	others := slices.DeleteFunc(slices.Clone(earlier), func(other *program) bool { return other.life.instance == p.life.instance })
 	stillRuns := func(other *program) bool { return other.life.ending == "" || other.life.ended.After(p.from) }
-	hadUndoneFix := func(before *program) bool {
-		fix := w.changeOf(before.values[bad.name])
-		return before.until.Equal(p.from) && fix != nil && fix.isStaged() && fix.corrects
+	failsEarlier := func(other *program) bool {
+		return slices.ContainsFunc(w.changes, func(c *fleetChange) bool { return c != bad && c.isBad() && other.values.has(c) })
+	}
+	instances := map[*instance]bool{}
+	for _, other := range others {
+		instances[other.life.instance] = true
 	}
 	lastOutage := slices.IndexFunc(w.outage, func(o period) bool { return o.from.Before(p.from) })
 	hasWriteInOutage := lastOutage >= 0 && slices.ContainsFunc(w.writes, func(s storedWrite) bool { return w.outage.contains(s.at) && !s.at.After(p.from) })
 	switch {
 	case len(others) == 0:
 		return ""
-	case bad.failsAfter > atStart:
+	case bad.failsAfter > deadly:
 		return lateFailure
 	case hasWriteInOutage:
 		return writeInOutage
-	case slices.ContainsFunc(p.life.programs, hadUndoneFix):
-		return undoneFix
+	case len(instances) == 1 && (failsEarlier(p) || slices.ContainsFunc(others, failsEarlier)):
+		return secondCanary
 	case w.restored != 0 && p.life.started.After(w.restoredAt):
 		return startInRestore
-	case !slices.ContainsFunc(others, stillRuns):
+	case slices.ContainsFunc(others, stillRuns):
+	case p.life.started.After(bad.written): // it has replaced the canary
+		return ""
+	case len(instances) == 1:
 		return lostCanary
 	}
 	w.breaks(badWriteStops, "%s gets %s, which has broken %s already", p.life.name, bad.value, others[len(others)-1].life.name)

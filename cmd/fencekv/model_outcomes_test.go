@@ -41,7 +41,7 @@ const (
 
 var allExceptions = []exception{
 	unprovenCure, sharedCure, brokenCanary, unreportedSickness, noRecovery, stuckCure, crashLoop, inheritedFailure, falseCure,
-	lateFailure, writeInOutage, lostCanary, startInRestore, undoneFix, failedCanary,
+	lateFailure, writeInOutage, lostCanary, secondCanary, startInRestore, failedCanary,
 }
 
 const (

@@ -67,7 +67,9 @@ func (c *fleetChange) harms(s *fleetService) bool {
 
 func (c *fleetChange) harmsInstance(i *instance) bool { return c.harms(i.service) && c.spares != i }
 
-func (c *fleetChange) isWatched() bool { return c.method != "put" && c.method != "apply" }
+func (c *fleetChange) isWatched() bool {
+	return !slices.Contains([]string{"put", "now", "apply"}, c.method)
+}
 
 func (c *fleetChange) isStaged() bool { return c.isWatched() && c.method != "rollout" }
 
@@ -118,6 +120,9 @@ func (c *fleetChange) file() string {
 func (c *fleetChange) commandLine() string {
 	if c.method == "put" {
 		return "put " + c.layer + c.name + " " + c.value
+	}
+	if c.method == "now" {
+		return "put --now " + c.layer + c.name + " " + c.value
 	}
 	line, bake := "apply - "+c.prefix(), 2*time.Second
 	if c.failsAfter == late { // no shorter bake is sure to see the crash

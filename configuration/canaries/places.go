@@ -1,0 +1,254 @@
+package canaries
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fencekv/fencekv/configuration/history"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// This file has the rules by which a canary gets, keeps and loses its place.
+
+// valuesFor returns what the first or the second canary would get now. It returns nil if that breaks a schema.
+func (n *round) valuesFor(place int) version {
+	if place == 0 || n.Trials[0].Failure == nil {
+		return n.newest(n.s, 0)
+	}
+	if v := n.newest(n.s, n.Trials[0].Failure.UpTo); n.keepsSchemas(n.s, n.released, v) {
+		return v
+	}
+	return nil
+}
+
+// addLaterWrites reports whether there were any.
+func (n *round) addLaterWrites(place int) bool {
+	t, newest := &n.Trials[place], n.valuesFor(place)
+	if len(n.beyond(n.s, t.Values, newest)) == 0 {
+		return false
+	}
+	t.Values, t.Rests = n.tidy(n.s, t.Values.union(newest)), false
+	return true
+}
+
+// watch follows the canary of a trial.
+func (n *round) watch(place int) {
+	t := &n.Trials[place]
+	m := n.canaryOf(t)
+	if m == nil || m.hasEnded {
+		n.fillPlace(place, m)
+		return
+	}
+	t.Departure = nil
+	writes := n.unreleased(n.s, t.Values)
+	hasBegun := slices.ContainsFunc(writes, m.has) || len(writes) == 0
+	isBroken := t.Failure == nil && len(writes) > 0 && m.failedBefore(writes[0])
+	if isBroken && n.replace(place, (*member).isHealthy) {
+		return
+	}
+	fails := hasBegun && m.fails() && n.isUpToDate(m, t.Values)
+	if fails {
+		n.fail(t, true, m.State == wire.ConsumerRefused)
+	}
+	if t.Failure != nil && n.hasPassed(slowestStart, t.Failure.AtMs) {
+		n.fail(t, false, true)
+	}
+	switch {
+	case n.trialOf(m.id) != t: // it is the second canary too
+		if m.refusesValues() && n.isUpToDate(m, n.Trials[1].Values) && n.addLaterWrites(0) {
+			n.Trials[1].Values = nil
+		}
+	case t.Rests:
+		if m.isHealthy() {
+			n.addLaterWrites(place)
+		}
+	case !hasBegun:
+		n.addLaterWrites(place)
+		if t.Failure == nil && n.hasPassed(beginWithin, t.SinceMs) {
+			n.replace(place, nil)
+		}
+	case t.Failure == nil:
+		if n.hasPassed(acceptWithin, t.SinceMs) && !n.replace(place, nil) {
+			n.fail(t, false, false)
+		}
+	case !fails: // it is still busy with the last writes
+	case m.refusesValues() && n.lacksReleased(m):
+		t.Rests = true
+	case place == 0 && m.refusesValues() && n.beginSecond(m):
+	default:
+		n.addLaterWrites(place)
+	}
+}
+
+// isUpToDate reports whether the report of a member is about some values, and not about earlier ones.
+func (n *round) isUpToDate(m *member, values version) bool {
+	values = values.without(n.shelved)
+	for e := range n.index.changedEntries(n.s, n.Layers, slices.Min(append([]uint64{m.Revision + 1}, m.Held...))-1) {
+		if value, _ := values.valueOf(n.s, e); value != nil && !m.has(value.Revision) {
+			return false
+		}
+	}
+	return true
+}
+
+// lacksReleased reports whether a member runs with other values than the released ones.
+func (n *round) lacksReleased(m *member) bool {
+	inUse := m.inUse(n.s)
+	for e := range n.index.changedEntries(n.s, n.Layers, inUse.complete()) {
+		own, isKnown := inUse.valueOf(n.s, e)
+		released, _ := n.released.union(n.granted.without(only(m.Held...))).valueOf(n.s, e)
+		if released != nil && !inUse.has(released.Revision) && !(isKnown && history.IsSameValue(own, released)) {
+			return true
+		}
+	}
+	return false
+}
+
+// fail notes that the values of a trial have failed. Only the first failure says which writes those are.
+func (n *round) fail(t *trial, isReported, isCertain bool) {
+	f := failure{UpTo: t.Values.newest(), AtMs: n.now.UnixMilli()}
+	if t.Failure != nil {
+		f = *t.Failure
+	} else {
+		_, keys := n.changesFor(n.s, t.Values) // the history may have dropped the failed write already
+		for k := range n.gains(n.s, n.released, t.Values) {
+			keys = append(keys, k.key)
+		}
+		if writes := n.unreleased(n.s, t.Values); len(writes) > 0 {
+			f.UpTo = slices.Max(writes)
+		}
+		f.Keys = marksOf(keys)
+	}
+	f.IsReported, f.IsCertain = f.IsReported || isReported, f.IsCertain || isCertain
+	t.Failure = &f
+}
+
+// fillPlace is for a trial whose canary has ended. last is its last report, and may be nil.
+func (n *round) fillPlace(place int, last *member) {
+	t := &n.Trials[place]
+	if t.Departure == nil {
+		t.Departure = &departure{LastReport: n.s.Revision(), AtMs: n.now.UnixMilli(), IsSuspect: true}
+		isReported := false
+		if last != nil {
+			hasBegun := slices.ContainsFunc(n.unreleased(n.s, t.Values), last.has)
+			t.Departure.LastReport, t.Departure.IsSuspect, isReported = last.written, hasBegun && !last.isOrderly, hasBegun && last.fails()
+		}
+		if isReported || t.Departure.IsSuspect {
+			n.fail(t, isReported, true)
+		}
+	}
+	left := t.Departure
+	if left.IsSuspect && !n.hasPassed(emptyFor, left.AtMs) {
+		return
+	}
+	successor := n.choose(func(m *member) bool {
+		return m.created > left.LastReport && !m.hasReturned && m.State != wire.ConsumerRefused
+	})
+	switch {
+	case successor != nil:
+		n.give(place, successor)
+	case t.Failure != nil && t.Failure.IsReported:
+	case n.replace(place, nil):
+	case t.Failure == nil && len(n.running) == 0: // a short job has ended, so the next one gets the writes
+		t.Values = nil
+	default:
+		n.fail(t, false, true)
+	}
+}
+
+// replace gives a place to a running instance, which happens only once. A deadly value would otherwise kill one after
+// another. mayTake may be nil.
+func (n *round) replace(place int, mayTake func(*member) bool) bool {
+	if n.Replaced {
+		return false
+	}
+	m := n.choose(mayTake)
+	if n.Replaced = m != nil; n.Replaced {
+		n.give(place, m)
+	}
+	return n.Replaced
+}
+
+func (n *round) give(place int, m *member) {
+	t := &n.Trials[place]
+	t.Report, t.SinceMs, t.Rests, t.Departure = m.id, n.now.UnixMilli(), false, nil
+	n.addLaterWrites(place)
+}
+
+// beginTrials gives the writes that nobody tries to a canary.
+func (n *round) beginTrials() {
+	if len(n.Trials) == 1 {
+		n.beginSecond(nil)
+	}
+	values := n.newest(n.s, 0)
+	if len(n.Trials) > 0 || len(n.unreleased(n.s, values)) == 0 {
+		return
+	}
+	m := n.choose(nil)
+	if m == nil {
+		return
+	}
+	t := trial{Report: m.id, Values: values, SinceMs: n.now.UnixMilli()}
+	if present := n.released.union(m.present().without(n.shelved)); len(n.unreleased(n.s, present)) > 0 {
+		if t.Values = present; m.fails() && n.isUpToDate(m, present) { // it has begun before the record knew it
+			n.fail(&t, true, m.State == wire.ConsumerRefused)
+		}
+	}
+	n.Trials = []trial{t}
+}
+
+// beginSecond gives the later writes to a second canary, if the first one fails. If there is nobody else, a first one
+// that refuses its values can do that itself. self is that one, and may be nil.
+func (n *round) beginSecond(self *member) bool {
+	first := &n.Trials[0]
+	isDue := first.Failure != nil && (first.Failure.IsCertain || n.hasPassed(threeChecks, first.Failure.AtMs))
+	if !isDue || len(n.Trials) > 1 || n.awaitsRestore() {
+		return false
+	}
+	values := n.valuesFor(1)
+	writes := n.unreleased(n.s, values)
+	if len(writes) == 0 {
+		return false
+	}
+	m := n.choose(nil)
+	if m == nil && self != nil && slices.ContainsFunc(writes, first.Values.has) { // they have not corrected its failure
+		m, first.Rests = self, true
+	}
+	if m == nil {
+		return false
+	}
+	n.Trials = append(n.Trials, trial{Report: m.id, Values: values, SinceMs: n.now.UnixMilli()})
+	return m == self
+}
+
+// choose returns the best instance that has no place, or nil. mayTake may be nil.
+func (n *round) choose(mayTake func(*member) bool) (best *member) {
+	// A second canary must not have the failed writes, and a first one is better off having them already.
+	isFirst := len(n.Trials) == 0
+	lastCrash := lastCrashOf(n.members) // a machine in a crash loop always has the youngest process
+	var bestFlaws []bool
+	for _, m := range n.running {
+		if n.trialOf(m.id) != nil || mayTake != nil && !mayTake(m) {
+			continue
+		}
+		flaws := []bool{
+			n.hasReplacedWrite(m), n.isAhead(m) != isFirst,
+			!m.isHealthy(), slices.ContainsFunc(n.staged, m.has), lastCrash != 0 && m.created > lastCrash,
+		}
+		if best == nil || cmp.Or(slices.CompareFunc(flaws, bestFlaws, compareBools), cmp.Compare(best.created, m.created)) < 0 {
+			best, bestFlaws = m, flaws
+		}
+	}
+	return best
+}
+
+// compareBools puts false first.
+func compareBools(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
