@@ -11,6 +11,16 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
+// withCanaries is withLayers with a leader that keeps the records.
+func withCanaries(t *testing.T, test func(*testing.T, layerSite)) {
+	withLayers(t, func(t *testing.T, s layerSite) {
+		go s.handler.Lead()
+		defer s.handler.Drain()
+		time.Sleep(time.Second) // until it has noticed that its node leads
+		test(t, s)
+	})
+}
+
 // reportChecked stores the report of a consumer with a health check, about the keys of a response.
 func (s layerSite) reportChecked(name, state string, got, passed wire.Config) {
 	s.t.Helper()
@@ -26,6 +36,7 @@ func (s layerSite) report(name string, r wire.ConsumerReport) {
 	body := fmt.Sprintf(`{"holder":%q,"ttlMs":600000,"replace":true,"contentType":"application/json","value":%q}`, name, value)
 	a := s.do("POST", "/v1/acquire/"+webReports+name, body)
 	equal(s.t, "the report is stored: "+a.body, 2, a.status/100)
+	synctest.Wait() // for the leader
 }
 
 func (s layerSite) startChecked(name string) wire.Config {
@@ -37,7 +48,7 @@ func (s layerSite) startChecked(name string) wire.Config {
 
 // If this fails, doctor blames each layer of a service for a bad write in one of them.
 func TestFailedCanaryCountsInOneLayer(t *testing.T) {
-	withLayers(t, func(t *testing.T, s layerSite) {
+	withCanaries(t, func(t *testing.T, s layerSite) {
 		s.startChecked("other")
 		old := s.startChecked("canary")
 		tried := s.next(asCanary, old, func() { s.commit("web/rps=3") })
@@ -50,7 +61,7 @@ func TestFailedCanaryCountsInOneLayer(t *testing.T) {
 
 // If this fails, a bad write reaches a program that runs or starts, or a good one never does.
 func TestLayersWaitForCanary(t *testing.T) {
-	withLayers(t, func(t *testing.T, s layerSite) {
+	withCanaries(t, func(t *testing.T, s layerSite) {
 		const before, after = `{"pool":1,"rps":2}`, `{"pool":1,"rps":3}`
 		other, old := s.startChecked("other"), s.startChecked("canary")
 		tried := s.next(asCanary, old, func() { s.commit("web/rps=3") })
@@ -62,7 +73,7 @@ func TestLayersWaitForCanary(t *testing.T) {
 		equal(t, "a plain read", after, string(s.config("").Document))
 		started := s.config("&consumer=" + webReports + "new")
 		equal(t, "a new consumer's document", before, string(started.Document))
-		equal(t, "what is held from it", []uint64{tried.Revision}, started.Held)
+		equal(t, "what is held from it", []uint64{tried.Revision - 1}, started.Held) // the record has followed the write
 		equal(t, "the metric", true, strings.Contains(s.do("GET", "/metrics", "").body, `fencekv_canary_waiting{prefix="app/web/",state="trying"} 1`))
 
 		released := s.next(asOther, other, func() { s.reportChecked("canary", wire.ConsumerHealthy, tried, tried) })
@@ -73,7 +84,7 @@ func TestLayersWaitForCanary(t *testing.T) {
 
 // If this fails, a frozen canary holds a write up for ever.
 func TestNextCanaryBeginsWithoutAWrite(t *testing.T) {
-	withLayers(t, func(t *testing.T, s layerSite) {
+	withCanaries(t, func(t *testing.T, s layerSite) {
 		s.node.wallOffset = time.Since(time.UnixMilli(fakeStartMs + s.node.clockMs))
 		other := s.startChecked("other")
 		s.startChecked("canary")
@@ -85,7 +96,7 @@ func TestNextCanaryBeginsWithoutAWrite(t *testing.T) {
 
 // If this fails, a canary waits for the deliveries to a large fleet, and all its service waits for the canary.
 func TestCanarySkipsTheQueue(t *testing.T) {
-	withLayers(t, func(t *testing.T, s layerSite) {
+	withCanaries(t, func(t *testing.T, s layerSite) {
 		const crowd = 300
 		s.startChecked("other")
 		s.startChecked("canary")
@@ -113,25 +124,28 @@ func TestCanarySkipsTheQueue(t *testing.T) {
 
 // If this fails, a consumer that reads its keys itself uses a bad write, or never learns of its release.
 func TestAdmissionWaitsForCanary(t *testing.T) {
-	withLayers(t, func(t *testing.T, s layerSite) {
+	withCanaries(t, func(t *testing.T, s layerSite) {
 		ask := func(revision uint64, query string) wire.Admission {
 			target := fmt.Sprint("/v1/admission?prefix=app/base/%0Aapp/web/&revision=", revision, query)
 			return decode[wire.Admission](s.do("GET", target, "").is(200, ""))
 		}
 		s.startChecked("other")
+		s.startChecked("second")
 		old := s.startChecked("canary")
 		s.commit("web/rps=bad")
+		synctest.Wait()
 		bad := s.config(asCanary)
 		held := ask(bad.Revision, asOther)
-		equal(t, "held", []uint64{bad.Revision}, held.Held)
+		equal(t, "held", []uint64{bad.Revision - 1}, held.Held) // the record has followed the write
 		equal(t, "its value", "2", *held.Keys[0].Value.Value)
 
-		s.reportChecked("canary", wire.ConsumerTrying, bad, old)
+		s.reportChecked("canary", wire.ConsumerRefused, bad, old)
 		s.commit("web/rps=3")
+		synctest.Wait()
 		good := s.config(asCanary)
 		polled := make(chan wire.Admission)
 		go func() {
-			polled <- ask(good.Revision, fmt.Sprint(asOther, "&wait=1m&held=", bad.Revision, ",", good.Revision))
+			polled <- ask(good.Revision, fmt.Sprint(asOther, "&wait=1m&held=", bad.Revision-1, ",", good.Revision-1))
 		}()
 		synctest.Wait()
 		began := time.Now()
@@ -146,7 +160,7 @@ func TestAdmissionWaitsForCanary(t *testing.T) {
 
 // If this fails, consumers that reach a restored store late get its values unchecked, or never without a report.
 func TestLateConsumersWaitForCanary(t *testing.T) {
-	withLayers(t, func(t *testing.T, s layerSite) {
+	withCanaries(t, func(t *testing.T, s layerSite) {
 		s.node.wallOffset = time.Since(time.UnixMilli(fakeStartMs + s.node.clockMs))
 		s.startChecked("canary")
 		image := s.do("GET", "/v1/backup", "").is(200, "").body

@@ -220,8 +220,12 @@ func (w *world) checkConsumer(v view, c wire.Consumer) {
 		if c.Revision < w.restored && !w.refusesRestore(l.service) { // nothing else shows which keys a restore has changed
 			revision = c.Revision
 		}
+		var failed []uint64 // a rollout judges its own change, if the status says that earlier writes have failed
+		if r := v.Rollout; r != nil && r.Phase != wire.PhaseDone && r.Phase != wire.PhaseRolledBack && slices.ContainsFunc(v.Canaries, func(c wire.Canary) bool { return c.Failing }) {
+			failed = slices.DeleteFunc(slices.Clone(c.Held), func(write uint64) bool { return write >= r.Revision })
+		}
 		runs := func(p *program) bool {
-			return (!p.Over() || !w.isKnown(p.until, l.ending == killed)) && p.shows(v.Prefix, revision)
+			return (!p.Over() || !w.isKnown(p.until, l.ending == killed)) && p.shows(v.Prefix, revision, failed...)
 		}
 		if !l.seemsUp(time.Now()) || !slices.ContainsFunc(l.programs, runs) {
 			lie("does not run with the current values")

@@ -12,10 +12,11 @@ import (
 // member is the last report of a process that takes part. It holds no entry, so it keeps no state in memory.
 type member struct {
 	*wire.ConsumerReport
-	id      string // ends its key
-	created uint64 // revision of its first report
-	written uint64 // revision of this one
-	writer  Writer
+	id        string // ends its key
+	created   uint64 // revision of its first report
+	written   uint64 // revision of this one
+	writtenMs int64
+	writer    Writer
 
 	hasEnded    bool
 	isOrderly   bool // it has ended because somebody asked
@@ -32,7 +33,8 @@ func readMember(s *fsm.State, e *fsm.Entry) (*member, Service, bool) {
 	service := newService(r.Value.Sender(), r.Prefixes)
 	id, isAtHome := strings.CutPrefix(e.Key, service.reports())
 	m := &member{
-		ConsumerReport: r.ConsumerReport, id: strings.Clone(id), created: e.CreateRevision, written: r.Value.Revision, writer: writerOf(r.Value),
+		ConsumerReport: r.ConsumerReport, id: strings.Clone(id), created: e.CreateRevision, written: r.Value.Revision,
+		writtenMs: r.Value.WallMs, writer: writerOf(r.Value),
 		hasEnded: e.Now.Deleted, isOrderly: e.Now.Reason == wire.ConsumerStopped,
 		hasReturned: slices.ContainsFunc(e.Earlier, func(v *fsm.Value) bool { return v.Deleted }),
 	}

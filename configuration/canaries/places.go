@@ -68,7 +68,7 @@ func (n *round) watch(place int) {
 			n.replace(place, nil)
 		}
 	case t.Failure == nil:
-		if n.hasPassed(acceptWithin, t.SinceMs) && !n.replace(place, nil) {
+		if n.hasPassed(acceptWithin, max(t.SinceMs, m.writtenMs)) && !n.replace(place, nil) {
 			n.fail(t, false, false)
 		}
 	case !fails: // it is still busy with the last writes

@@ -9,8 +9,10 @@ import (
 )
 
 const (
-	beginWithin  = 30 * time.Second // after which a canary that has not reported on its values gives up its place
-	acceptWithin = time.Minute      // the same for one that has neither accepted nor refused them
+	beginWithin = 30 * time.Second // after which a canary that has not reported on its values gives up its place
+	// acceptWithin is the same for one that has begun, and says no more. It leaves exec the minute after which that
+	// refuses the values by itself, or each value that times out would reach two instances.
+	acceptWithin = 90 * time.Second
 	// threeChecks passes from a first failed check to the third. Reports name only the first.
 	threeChecks = 10 * time.Second
 	// slowestStart is the longest time that a consumer allows for a first pass. New values restart its own clock.

@@ -46,9 +46,9 @@ func TestStandingSkipsOtherServices(t *testing.T) {
 func TestRolloutsAfterCanaryRecordsAreFound(t *testing.T) {
 	f := fleetOnOneLayer(t, 12)
 	const below = sharedLayer + "web/"
-	written := f.apply("", &fsm.Put{Key: rollouts.RecordKey(below), Value: f.record.Encode()}).Revision
-	if newest := rollouts.FindAround(f.s, []string{sharedLayer}).Recorded(); newest.Revision != written {
-		t.Errorf("the newest rollout is that of revision %d, want %d", newest.Revision, written)
+	f.apply("", &fsm.Put{Key: rollouts.RecordKey(below), Value: f.record.Encode()})
+	if unfinished, _, _ := rollouts.FindAround(f.s, []string{sharedLayer}).Changes(); len(unfinished) != 2 {
+		t.Errorf("the unfinished changes are %v, want that of the layer and that of %s", unfinished, below)
 	}
 }
 
