@@ -21,13 +21,19 @@ func (n *round) valuesFor(place int) version {
 	return nil
 }
 
+func (n *round) hasLaterWrites(place int) bool {
+	return len(n.beyond(n.s, n.Trials[place].Values, n.valuesFor(place))) > 0
+}
+
 // addLaterWrites reports whether there were any.
 func (n *round) addLaterWrites(place int) bool {
-	t, newest := &n.Trials[place], n.valuesFor(place)
-	if len(n.beyond(n.s, t.Values, newest)) == 0 {
+	if !n.hasLaterWrites(place) {
 		return false
 	}
-	t.Values, t.Rests = n.tidy(n.s, t.Values.union(newest)), false
+	t := &n.Trials[place]
+	if t.Values, t.Rests = n.tidy(n.s, t.Values.union(n.valuesFor(place))), false; t.Failure != nil {
+		t.Failure.IsRetried = true
+	}
 	return true
 }
 
@@ -50,8 +56,13 @@ func (n *round) watch(place int) {
 	if fails {
 		n.fail(t, true, m.State == wire.ConsumerRefused)
 	}
-	if t.Failure != nil && n.hasPassed(slowestStart, t.Failure.AtMs) {
+	if t.Failure != nil && t.Failure.IsRetried && n.hasPassed(usualStart, t.Failure.AtMs) {
 		n.fail(t, false, true)
+	}
+	// A program that retries its values says nothing. Later writes must not wait for that, as one may be the correction.
+	if hasBegun && !fails && !m.isHealthy() && n.hasPassed(beginWithin, max(t.SinceMs, m.writtenMs)) && n.hasLaterWrites(place) {
+		n.fail(t, false, false)
+		fails = true
 	}
 	switch {
 	case n.trialOf(m.id) != t: // it is the second canary too
@@ -69,7 +80,7 @@ func (n *round) watch(place int) {
 		}
 	case t.Failure == nil:
 		if n.hasPassed(acceptWithin, max(t.SinceMs, m.writtenMs)) && !n.replace(place, nil) {
-			n.fail(t, false, false)
+			n.fail(t, false, true)
 		}
 	case !fails: // it is still busy with the last writes
 	case m.refusesValues() && n.lacksReleased(m):

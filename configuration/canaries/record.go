@@ -53,6 +53,7 @@ type failure struct {
 
 	IsReported bool `json:"reported,omitempty"` // a canary has said so, and has not just ended or hung
 	IsCertain  bool `json:"certain,omitempty"`  // it can't be a slow start any more
+	IsRetried  bool `json:"retried,omitempty"`  // the canary has got later writes since
 }
 
 // departure says how a canary has ended.

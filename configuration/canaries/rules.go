@@ -15,8 +15,8 @@ const (
 	acceptWithin = 90 * time.Second
 	// threeChecks passes from a first failed check to the third. Reports name only the first.
 	threeChecks = 10 * time.Second
-	// slowestStart is the longest time that a consumer allows for a first pass. New values restart its own clock.
-	slowestStart = 5 * time.Minute
+	// usualStart is how long consumers allow for a first pass by default. Each later write restarts their own clock.
+	usualStart = time.Minute
 	// emptyFor is how long the place of a canary that has died stays empty, and waits for a process that replaces it.
 	emptyFor = 30 * time.Second
 	// restoreIsNewFor is how long consumers may still come with the values from before a restore.

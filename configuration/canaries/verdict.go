@@ -114,12 +114,11 @@ func (h *holds) verdictFor(s *fsm.State, v Verdict, recordKey string, c Caller, 
 	case own == nil && h.awaitsRestore():
 	case h.IdleMs != 0 && (own == nil || !own.canTry()):
 		gets = h.valuesWhileIdle(s)
-	case t != nil && !t.Rests:
-		v.IsCanary, gets = true, t.Values
+	case t == nil || t.Rests:
+	case own != nil && own.refusesValues() && len(h.beyond(s, t.Values, h.free)) > 0: // it is about to rest
+	default:
+		v.IsCanary, gets = true, t.Values.union(h.free)
 		isPinned = own != nil && own.Revision > h.released.complete() && !own.isHealthy() && t.Failure == nil
-		if own == nil || !own.refusesValues() { // the leader is about to give that one the released values
-			gets = gets.union(h.free)
-		}
 	}
 	if own != nil {
 		gets = gets.union(own.inUse(s)) // nobody ever goes back
@@ -133,6 +132,7 @@ func (h *holds) verdictFor(s *fsm.State, v Verdict, recordKey string, c Caller, 
 	if hold.gone != nil || len(hold.Held) > len(hold.staged) {
 		v.Hold = hold
 	}
+	v.IsUnproven = v.IsUnproven || v.IsCanary && v.Hold != nil // a released write may have replaced one that it still has
 	if v.Hold != nil || v.IsUnproven || v.IsCanary {
 		v.Watch = recordKey
 	}

@@ -31,7 +31,12 @@ func findChanges(s *fsm.State, prefix string) *changes {
 		} else if e.Now.Revision > c.written {
 			c.deleted = append(c.deleted, e)
 		}
-		if v, _ := s.TreeValueAt(e, fsm.MaxNumber); v != nil && (c.ofTree == nil || v.Revision > c.ofTree.Revision) {
+		v, _ := s.TreeValueAt(e, fsm.MaxNumber)
+		if v == nil {
+			continue
+		}
+		c.currentMs[v.Revision] = v.WallMs // a value that expires may have followed it
+		if c.ofTree == nil || v.Revision > c.ofTree.Revision {
 			c.ofTree = v
 		}
 	}

@@ -124,7 +124,8 @@ var (
 	}
 	Canaries = Kind{
 		"canaries", "the record of a service's canary is not stored, so a write may reach all its instances untried",
-		"Finish any upgrade, and finalize it. If the error names a quota or the size of the store, free space or raise that limit.", hclog.Warn, 0,
+		"If the leader runs an older release, upgrade it. If the error names a quota or the size of the store, free space or raise that limit. " +
+			"A missing token or right stops mattering once the upgrade is finalized.", hclog.Warn, 0,
 	}
 	Logins = Kind{
 		"logins", "logins are refused",
