@@ -109,7 +109,7 @@ class Config(Story):
             for reads in False, True:
                 if not os.fork():
                     if reads:
-                        kv.put(key + "/n", "2")
+                        kv.put(key + "/n", "2", now=True)  # or it waits for a canary
                         print(config.current)
                     sys.exit()
                 os.wait()

@@ -64,13 +64,13 @@ def threads_of_the_client() -> None:
     lease._term = lease._term[0], 401  # its renewal is due in a second
 
     def child() -> None:
-        kv.put("app/mode", "new")
+        kv.put("app/mode", "new", now=True)  # the parent stands still, so it can't be a canary
         time.sleep(2)  # timers run in their order, so each loop gets a turn on any machine
         assert changes.empty(), "on_change has run before the first read"
         assert set(find(r"/v1/\w+")) <= {"/v1/status", "/v1/kv"}, find(r"/v1/\w+")
         assert config.current == {"mode": "new"}
         assert changes.get() == "new"
-        kv.put("app/mode", "newer")
+        kv.put("app/mode", "newer", now=True)
         assert changes.get() == "newer"
 
     fork(child)

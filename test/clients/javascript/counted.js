@@ -90,7 +90,7 @@ const cases = {
     const first = await direct.put("app/n", "1");
     const config = await new Client(relays.map(({ url }) => url)).config("app/");
     await until(() => isHealthy(direct, first.revision));
-    const second = await direct.put("app/n", "2");
+    const second = await direct.put("app/n", "2", { now: true }); // a probation needs the clock
     await until(() => isHealthy(direct, second.revision));
     assert.deepEqual(relays.map(({ connections }) => connections), [2, 0, 0]);
     await config.close();

@@ -1,6 +1,7 @@
 package boot;
 
 import io.fencekv.Fencekv;
+import io.fencekv.WriteOption;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
@@ -25,7 +26,7 @@ final class Cloud extends Cases {
     ApplicationRunner runner(ApplicationContext app) {
       return arguments -> {
         for (String items : List.of("2", "0")) {
-          app.getBean(Fencekv.class).put("early/limits/items", items);
+          app.getBean(Fencekv.class).put("early/limits/items", items, WriteOption.now());
           expect("2", refreshed(app));
         }
       };
@@ -38,12 +39,12 @@ final class Cloud extends Cases {
         var app = start(Life.WholeShop.class, Life.IMPORT + "fencekv:written/", NO_JASYPT)) {
       Fencekv client = app.getBean(Fencekv.class);
       for (int items = 1; items <= 60; items++) {
-        client.put("written/limits/items", "" + items);
+        client.put("written/limits/items", "" + items, WriteOption.now());
         expect("" + items, refreshed(app));
       }
       expect("60", refreshed(app));
       expect(false, log.text().contains(KEEPS));
-      client.put("written/limits/items", "0");
+      client.put("written/limits/items", "0", WriteOption.now());
       expect("60", refreshed(app));
       has(KEEPS + "written/", log.text());
       log.reset();

@@ -70,7 +70,8 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
 
   /**
    * Reads the store now, waits for the checks and listeners, and returns the value. That has all
-   * earlier writes, except those that a rollout holds back. This also works before {@link #ready}.
+   * earlier writes, except those that a rollout or a canary holds back. This also works before
+   * {@link #ready}.
    *
    * @throws FencekvException if the store can't be read, its document is refused, or the time is
    *     over. {@link #get} still has the last good value

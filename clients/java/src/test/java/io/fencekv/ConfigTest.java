@@ -186,11 +186,11 @@ class ConfigTest extends Story {
     config.subscribe(k -> assertFalse(Platform.isInterrupted()));
     for (int k = 1; k < 20; k++) {
       var earlier = inThread(() -> config.refresh(MINUTE));
-      other.put(key, "" + k);
+      other.put(key, "" + k, WriteOption.now()); // or a canary would hold it back
       assertEquals(k, config.refresh(MINUTE));
       assertTrue(earlier.get() >= k - 1);
     }
-    other.put(key, "20");
+    other.put(key, "20", WriteOption.now());
     assertThrows(DocumentException.class, () -> config.refresh(MINUTE));
     assertEquals(19, config.get());
     config.close();
@@ -203,7 +203,7 @@ class ConfigTest extends Story {
     var checked = new CompletableFuture<Integer>();
     LiveConfig<Integer> config =
         kv.config(options, document -> document.bind(Settings.class).k() == 1 ? 1 : checked.get());
-    other.put(key, "2");
+    other.put(key, "2", WriteOption.now());
     assertThrows(UnavailableException.class, () -> config.refresh(Duration.ofMillis(50)));
     checked.complete(2);
     assertEquals(2, config.refresh(MINUTE));

@@ -23,7 +23,7 @@ class RefreshTest extends Story {
     assertTrue(step > 10, "the polls had only " + step + " steps");
   }
 
-  /** Returns false if the polls have ended before that step. */
+  /** Returns false if the polls have ended before that step. No write waits for a canary. */
   private boolean refreshAt(int step) throws Exception {
     other.put(key, "0");
     var steps = new Steps(step);
@@ -32,7 +32,7 @@ class RefreshTest extends Story {
           client.config(ConfigOptions.of(prefix), document -> document.bind(Settings.class).k());
       for (int k = 1; k <= 2; k++) {
         int next = k;
-        other.put(key, "" + next);
+        other.put(key, "" + next, WriteOption.now());
         while (!steps.reached.isDone() && config.get() != next) {
           Thread.sleep(1);
         }
@@ -42,9 +42,9 @@ class RefreshTest extends Story {
       }
       Future<Integer> refreshed = inThread(() -> config.refresh(Remote.PATIENCE));
       assertEquals(2, refreshed.get(), "step " + step);
-      other.put(key, "3");
+      other.put(key, "3", WriteOption.now());
       assertEquals(3, config.refresh(Remote.PATIENCE), "step " + step);
-      other.put(key, "4");
+      other.put(key, "4", WriteOption.now());
       Remote.await(() -> config.get() == 4);
       assertEquals(Optional.empty(), config.problem());
       return true;
