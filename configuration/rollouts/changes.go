@@ -45,16 +45,21 @@ func findChanges(s *fsm.State, prefix string) *changes {
 }
 
 // since reports whether the keys differ from those at a revision. A key that was added and deleted again
-// makes no difference, and Follow may never show it.
-func (c *changes) since(revision uint64) bool {
+// makes no difference, and Follow may never show it. Neither does the deletion of a key whose writes were all held.
+func (c *changes) since(revision uint64, held ...uint64) bool {
 	if revision >= c.newest {
 		return false
 	}
 	return c.written > revision || slices.ContainsFunc(c.deleted, func(e *fsm.Entry) bool {
-		if v, kept := e.At(revision); kept {
+		at := revision
+		v, kept := e.At(at)
+		for ; kept && slices.Contains(held, v.Revision); v, kept = e.At(at) {
+			at = v.Revision - 1
+		}
+		if kept {
 			return !v.Deleted
 		}
-		return e.CreateRevision <= revision
+		return e.CreateRevision <= at
 	})
 }
 

@@ -102,7 +102,7 @@ func (sc *scope) anyChanges(prefixes []string, test func(*changes) bool) bool {
 func (sc *scope) collect(i *instance, prefixes []string) facts {
 	f, p := sc.collectOwn(i), i.newest()
 	if p.end == running {
-		outdated := p.Revision > sc.s.Revision() || sc.anyChanges(prefixes, func(c *changes) bool { return c.since(p.Revision) })
+		outdated := p.Revision > sc.s.Revision() || sc.anyChanges(prefixes, func(c *changes) bool { return c.since(p.Revision, p.Held...) })
 		outdated = outdated || i.service.restored && sc.isDiscarded(p.Revision)
 		f.behind = outdated || sc.lacksHeld(p, prefixes)
 		f.triesUnseen = canSkipTrying(sc.s, &p.ConsumerReport)
