@@ -15,10 +15,32 @@ func (n *round) valuesFor(place int) version {
 	if place == 0 || n.Trials[0].Failure == nil {
 		return n.newest(n.s, 0)
 	}
-	if v := n.newest(n.s, n.Trials[0].Failure.UpTo); n.keepsSchemas(n.s, n.released, v) {
+	if v := n.newest(n.s, n.Trials[0].Failure.UpTo).without(n.repeats(&n.Trials[0])); n.keepsSchemas(n.s, n.released, v) {
 		return v
 	}
 	return nil
+}
+
+// repeats returns the later writes of a failed value, as a job makes them that keeps a key in sync. It knows none if
+// several keys have failed together, because writing one of those again is the way to free it.
+func (n *round) repeats(t *trial) version {
+	failed := slices.DeleteFunc(slices.Clone(n.keys), func(k backlogKey) bool {
+		lacking := k.after(n.released)
+		if len(lacking) == 0 || !t.Failure.suspects(k.key) {
+			return true
+		}
+		_, isKnown := n.released.valueOf(n.s, n.s.Entry(k.key))
+		return isKnown && lacking[len(lacking)-1] > t.Failure.UpTo
+	})
+	if len(failed) != 1 {
+		return nil
+	}
+	e, lacking := n.s.Entry(failed[0].key), failed[0].after(n.released)
+	bad, _ := n.s.TreeValueAt(e, max(t.Failure.UpTo, lacking[len(lacking)-1])) // or the oldest that is left
+	return only(slices.DeleteFunc(slices.Clone(lacking), func(write uint64) bool {
+		value, _ := n.s.TreeValueAt(e, write)
+		return !history.IsSameValue(value, bad)
+	})...)
 }
 
 func (n *round) hasLaterWrites(place int) bool {
@@ -83,7 +105,7 @@ func (n *round) watch(place int) {
 			n.fail(t, false, true)
 		}
 	case !fails: // it is still busy with the last writes
-	case m.refusesValues() && n.lacksReleased(m):
+	case m.refusesValues() && !n.awaitsRestore() && n.lacksReleased(m):
 		t.Rests = true
 	case place == 0 && m.refusesValues() && n.beginSecond(m):
 	default:

@@ -105,7 +105,6 @@ func (sc *scope) collect(i *instance, prefixes []string) facts {
 		outdated := p.Revision > sc.s.Revision() || sc.anyChanges(prefixes, func(c *changes) bool { return c.since(p.Revision, p.Held...) })
 		outdated = outdated || i.service.restored && sc.isDiscarded(p.Revision)
 		f.behind = outdated || sc.lacksHeld(p, prefixes)
-		f.triesUnseen = canSkipTrying(sc.s, &p.ConsumerReport)
 		f.heldBack = f.behind && !outdated && sc.rollout.holdsBack()
 	}
 	f.prefixWorks = f.open != nil && sc.works()

@@ -13,7 +13,6 @@ type facts struct {
 	behind         bool // it lacks a change of the prefix
 	heldBack       bool // stages are the only reason for that
 	mayBeDead      bool // it is young, and its service keeps being killed with the same keys
-	triesUnseen    bool // it may be trying newer keys without a report, see MaySkipTrying
 	endedInRollout bool
 
 	// About its last failure, unless that is over:
@@ -57,7 +56,7 @@ type verdict struct {
 	down      bool     // it doesn't stay up, so it can't be a canary
 	unrelated bool     // it fails, or may still do so, and the unfinished rollout is not to blame
 	spared    bool     // it fails, and is unrelated only because the change is a cure
-	untouched bool     // it is trying, or may be trying, other keys than those of that rollout
+	untouched bool     // it tries or lacks only other keys than those of that rollout
 	standIn   bool     // it is in a crash loop, and may be a canary all the same
 }
 
@@ -79,7 +78,7 @@ func judge(f *facts) verdict {
 	}
 	v.unrelated = f.rollout && v.state != wire.ConsumerHealthy && f.isKnownToFail() && !f.open.blamesRollout()
 	v.spared = v.unrelated && v.fails() && f.open.followsChange()
-	v.untouched = f.untouched && (v.state == wire.ConsumerTrying || v.state == wire.ConsumerWaiting && f.triesUnseen)
+	v.untouched = f.untouched && (v.state == wire.ConsumerTrying || v.state == wire.ConsumerWaiting)
 	return v
 }
 
