@@ -42,7 +42,7 @@ func AddToTrees(s *fsm.State, trees []wire.FollowedTree, limit int, now time.Tim
 	l := newLister(s, now, mayRead)
 	refused := map[string]bool{}
 	for _, r := range l.records {
-		if !r.hasFailure() || !slices.ContainsFunc(l.canariesOf(r), isRefused) {
+		if !r.hasFailure() || !slices.ContainsFunc(l.canariesOf(r), func(c canary) bool { return c.HasFailed() }) {
 			continue
 		}
 		for _, layer := range r.Layers {
@@ -81,12 +81,13 @@ type lister struct {
 	roster  roster
 
 	records   []*record // with a trial
-	described map[*record][]wire.Canary
+	described map[*record][]canary
 	homes     map[string]bool // that the roster has read
+	reverts   map[string]reverted
 }
 
 func newLister(s *fsm.State, now time.Time, mayRead func(key string) bool) *lister {
-	l := &lister{s: s, mayRead: mayRead, described: map[*record][]wire.Canary{}, homes: map[string]bool{}}
+	l := &lister{s: s, mayRead: mayRead, described: map[*record][]canary{}, homes: map[string]bool{}, reverts: map[string]reverted{}}
 	l.roster = roster{keepsEnded: true, services: map[Service]*team{}, byKey: map[string]Service{}}
 	for e := range records(s) {
 		if !mayHaveTrial(e.Now) {
@@ -118,19 +119,25 @@ func records(s *fsm.State) iter.Seq[*fsm.Entry] {
 	}
 }
 
-func (l *lister) list(prefix string) (all []wire.Canary) {
+func (l *lister) list(prefix string) (listed []wire.Canary) {
+	var all []canary
 	for _, r := range l.records {
 		if r.follows(l.s, prefix) {
 			all = append(all, l.canariesOf(r)...)
 		}
 	}
-	slices.SortFunc(all, func(a, b wire.Canary) int {
+	slices.SortFunc(all, func(a, b canary) int {
 		return cmp.Or(
-			compareBools(isRefused(b), isRefused(a)), compareBools(b.Failing, a.Failing), compareBools(a.Second, b.Second),
+			compareBools(b.HasFailed(), a.HasFailed()), compareBools(b.Failing, a.Failing), compareBools(a.Second, b.Second),
 			strings.Compare(a.Name, b.Name), cmp.Compare(a.Waiting, b.Waiting),
 		)
 	})
-	return all[:min(len(all), maxListed)]
+	all = all[:min(len(all), maxListed)]
+	l.advise(all)
+	for _, c := range all {
+		listed = append(listed, c.Canary)
+	}
+	return listed
 }
 
 // follows reports whether the service follows keys under a prefix. A report can name any layer, so its principal must
@@ -142,14 +149,14 @@ func (r *record) follows(s *fsm.State, prefix string) bool {
 	})
 }
 
-func (l *lister) canariesOf(r *record) []wire.Canary {
+func (l *lister) canariesOf(r *record) []canary {
 	if _, isKnown := l.described[r]; !isKnown {
 		l.described[r] = l.describe(r)
 	}
 	return l.described[r]
 }
 
-func (l *lister) describe(r *record) (all []wire.Canary) {
+func (l *lister) describe(r *record) (all []canary) {
 	service, roster := r.service(), &l.roster
 	if !l.homes[service.home()] {
 		l.homes[service.home()] = true
@@ -159,7 +166,7 @@ func (l *lister) describe(r *record) (all []wire.Canary) {
 	n.endTrials() // the record may be a moment behind
 	for place := range n.Trials {
 		t := &n.Trials[place]
-		c := l.describeCanary(n, t)
+		c := canary{Canary: l.describeCanary(n, t)}
 		c.Second, c.Restored = place > 0, n.awaitsRestore()
 		l.addKeys(&c, n, t)
 		for _, m := range n.members {
@@ -218,35 +225,63 @@ func lastRefusal(s *fsm.State, key string) string {
 	return cmp.Or(r.Reason, r.LastRefusal())
 }
 
-// addKeys names what the others wait for.
-func (l *lister) addKeys(c *wire.Canary, n *round, t *trial) {
-	values := t.Values.without(n.shelved)
-	if t.Failure != nil {
-		values = t.failedValues().without(n.shelved)
-	}
+// addKeys names what the others wait for, and notes what rules out any advice to take that back.
+func (l *lister) addKeys(c *canary, n *round, t *trial) {
+	c.tried = n.keysOf(t)
 	layer, revision := n.Layers[len(n.Layers)-1], n.restore
-	_, gone := n.changesFor(n.s, n.released)
-	for _, k := range n.keys {
-		writes := slices.Clone(k.after(n.released))
-		isGone := slices.Contains(gone, k.key)
-		if !slices.ContainsFunc(writes, values.has) && !(isGone && t.Failure.suspects(k.key)) || len(writes) == 0 {
-			continue
+	for _, k := range c.tried {
+		if k.writes[0] > revision {
+			layer, revision = k.layer, k.writes[0]
 		}
-		if writes[0] > revision {
-			layer, revision = k.layer, writes[0]
+		isHidden := !l.mayRead(k.key)
+		if isHidden {
+			c.NoUndo = whyHidden
+		} else if slices.ContainsFunc(k.writes, only(n.unfinished...).has) {
+			c.NoUndo = cmp.Or(c.NoUndo, whyUnfinished)
 		}
-		if len(c.Keys) == maxListedKeys || !l.mayRead(k.key) {
+		if len(c.Keys) == maxListedKeys || isHidden {
 			c.MoreKeys++
 			continue
 		}
-		slices.Reverse(writes)
-		key := wire.CanaryKey{Key: k.key, Writes: writes, Gone: isGone}
-		if old, _ := n.released.union(upTo(n.restore)).valueOf(n.s, n.s.Entry(k.key)); old != nil && !old.Deleted {
-			key.Released = old.Version
-		}
-		c.Keys = append(c.Keys, key)
+		newest, _ := n.s.TreeValueAt(n.s.Entry(k.key), fsm.MaxNumber)
+		c.Keys = append(c.Keys, wire.CanaryKey{
+			Key: k.key, Writes: slices.Sorted(slices.Values(k.writes)), Released: k.releasedVersion(), Gone: k.isGone,
+			Deleted: newest == nil || newest.Deleted,
+		})
 	}
-	if prefix := layer[:strings.LastIndex(layer, "/")+1]; l.mayRead(prefix) {
+	if c.Restored {
+		c.NoUndo = whyRestored
+	}
+	if prefix := folderOf(layer); l.mayRead(prefix) {
 		c.Prefix, c.Revision = prefix, revision
 	}
+}
+
+// keysOf returns the keys that a canary tries. Once it fails, they are those with which the failure began.
+func (n *round) keysOf(t *trial) (keys []triedKey) {
+	values := t.Values
+	if t.Failure != nil {
+		values = t.failedValues()
+	}
+	isTried := map[string]bool{}
+	for k := range n.gains(n.s, n.released, values.without(n.shelved)) {
+		isTried[k.key] = true
+	}
+	released := n.released.union(upTo(n.restore))
+	for _, k := range n.keys {
+		writes := k.after(n.released)
+		if len(writes) == 0 {
+			continue
+		}
+		old, isKnown := released.valueOf(n.s, n.s.Entry(k.key))
+		if old != nil && old.Deleted {
+			old = nil
+		}
+		// The history may have dropped the failed write too.
+		mayHaveFailed := !isKnown && t.Failure.suspects(k.key)
+		if isTried[k.key] || mayHaveFailed {
+			keys = append(keys, triedKey{key: k.key, layer: k.layer, writes: writes, released: old, isGone: !isKnown})
+		}
+	}
+	return keys
 }

@@ -1,12 +1,13 @@
 package rollouts
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-const whyNoWayBack = "no rollback of a tree leads to the released values"
+const whyNoWayBack = "the keys must go back one by one, as the status of their prefix says"
 
 // AdviseReleased replaces the advice of each cause that is about a failed canary. A comparison of reports can only
 // guess which values have worked, and the canary's record knows it.
@@ -20,7 +21,7 @@ func AdviseReleased(causes []wire.Cause, canaries []wire.Canary) {
 			continue
 		}
 		if c.Undo, c.NoUndo = wire.UndoOf(failed...), ""; c.Undo == nil {
-			c.NoUndo = whyNoWayBack
+			c.NoUndo = cmp.Or(failed[0].NoUndo, whyNoWayBack)
 		}
 	}
 }

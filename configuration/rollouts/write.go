@@ -190,6 +190,7 @@ func (w *spread) has(c receiver) bool {
 
 func (w *spread) describe() *wire.WriteProgress {
 	p := &wire.WriteProgress{Now: w.isUrgent, Consumers: int64(len(w.consumers))}
+	p.Deleted = slices.ContainsFunc(w.keys, func(k writtenKey) bool { return k.Now.Deleted || k.Now.Leased })
 	var lacking, rejecting, failing []receiver
 	for _, c := range w.consumers {
 		switch {

@@ -3976,6 +3976,27 @@ components:
             are at most 20, and only those that you may read.
           items: {$ref: "#/components/schemas/CanaryKey"}
         moreKeys: {type: integer, format: int64, description: How many keys are left out.}
+        undo:
+          type: array
+          description: >-
+            The rollbacks that lead to the released values, and change no other key. All are needed.
+            Canaries with a key or a write in common have the same advice.
+          items: {$ref: "#/components/schemas/Undo"}
+        undoKeys:
+          type: array
+          description: Replaces `undo` if the keys must go back one by one. There are at most 20.
+          items: {$ref: "#/components/schemas/KeyUndo"}
+        moreUndoKeys: {type: integer, format: int64, description: How many keys `undoKeys` leaves out.}
+        noUndo: {type: string, description: "Why neither is advised, as a clause for people."}
+
+    KeyUndo:
+      type: object
+      description: Says what one key must go back to.
+      required: [key, version]
+      properties:
+        key: {type: string}
+        version: {type: integer, format: int64, description: "The version to write again, or 0 if the key must be deleted."}
+        gone: {type: boolean, description: "The store has lost that version, so the key needs a new value."}
 
     CanaryKey:
       type: object
@@ -3987,10 +4008,11 @@ components:
           type: array
           description: >-
             The revisions of its writes that are not released, the oldest first, and at most the
-            newest 64. Taking them all back leads to the released value.
+            newest 64.
           items: {type: integer, format: int64}
         released: {type: integer, format: int64, description: "The version of the released value, or 0 if the key doesn't exist for the other consumers."}
         gone: {type: boolean, description: The store no longer has the released value.}
+        deleted: {type: boolean, description: "The newest write has deleted the key, or has given it a TTL."}
 
     Flapping:
       type: object
@@ -4349,6 +4371,7 @@ components:
               x-extensible-enum: [unwatched, spreading, arrived, refused, blocked]
             summary: {type: string, description: "In whole sentences, for people."}
             now: {type: boolean, description: It was written with `Change-Now`.}
+            deleted: {type: boolean, description: "One of its keys is now deleted, or has a TTL."}
             consumers: {type: integer, format: int64, description: How many follow one of its keys.}
             have: {type: integer, format: int64, description: "How many of those run it, or a later write of the same keys."}
             failing: {type: integer, format: int64, description: How many have it and fail their health check.}

@@ -32,18 +32,35 @@ type Canary struct {
 	// of later writes. There are at most 20, and only those that the caller may read.
 	Keys     []CanaryKey `json:"keys,omitempty"`
 	MoreKeys int64       `json:"moreKeys,omitempty"` // how many are left out
+
+	// The way back to the released values is one of the next three. Canaries whose writes belong together have the same.
+	Undo         []Undo    `json:"undo,omitempty"`         // all are needed, and they change no other key
+	UndoKeys     []KeyUndo `json:"undoKeys,omitempty"`     // if no rollback of a tree does that; at most 20
+	NoUndo       string    `json:"noUndo,omitempty"`       // why none is advised, as a clause for people
+	MoreUndoKeys int64     `json:"moreUndoKeys,omitempty"` // how many UndoKeys leaves out
+}
+
+// KeyUndo says what one key must go back to.
+type KeyUndo struct {
+	Key     string `json:"key"`
+	Version uint64 `json:"version"`        // to write again, or 0 if the key must be deleted
+	Gone    bool   `json:"gone,omitempty"` // the store has lost that version, so the key needs a new value
 }
 
 // CanaryKey is a key whose newest value is not released.
 type CanaryKey struct {
 	Key string `json:"key"`
 
-	// Writes has the revisions of the key's writes that are not released, the oldest first. Taking them all back
-	// leads to the released value. There are at most 64, the newest ones.
+	// Writes has the revisions of the key's writes that are not released, the oldest first. There are at most 64,
+	// the newest ones.
 	Writes []uint64 `json:"writes"`
 
 	// Released is the version of the released value, or 0 if the key doesn't exist for the other consumers. With Gone,
 	// the store no longer has that value.
 	Released uint64 `json:"released"`
 	Gone     bool   `json:"gone,omitempty"`
+
+	// Deleted says that the newest write has deleted the key, or has given it a TTL. That can't be repeated as an
+	// urgent write.
+	Deleted bool `json:"deleted,omitempty"`
 }

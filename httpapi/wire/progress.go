@@ -14,6 +14,7 @@ type WriteProgress struct {
 	State   string `json:"state"`
 	Summary string `json:"summary"` // in whole sentences, for people
 	Now     bool   `json:"now,omitempty"`
+	Deleted bool   `json:"deleted,omitempty"` // one of its keys is now deleted, or has a TTL
 
 	Consumers int64    `json:"consumers"`         // that follow one of its keys
 	Have      int64    `json:"have"`              // of those: they run it, or a later write of the same keys

@@ -147,7 +147,7 @@ func (w *world) printCanaries(s *step) {
 	canaries.AddToStatus(w.s, status, time.Now(), q.MayRead)
 	w.print(status.State)
 	for _, c := range status.Canaries {
-		w.print(c.Name, c.State, w.fields(c, "Name", "State", "Keys"))
+		w.print(c.Name, c.State, w.fields(c, "Name", "State", "Keys", "Undo", "UndoKeys", "MoreUndoKeys", "NoUndo"))
 		for _, k := range c.Keys {
 			w.print(" ", k.Key, w.fields(k, "Key", "Released"), fmt.Sprint("released=v", k.Released))
 		}

@@ -138,6 +138,8 @@ func (w *world) fields(of any, except ...string) string {
 			words = append(words, w.fields(value.Elem().Interface()))
 		case value.Kind() == reflect.Map || field.Name == "Reports":
 			words = append(words, fmt.Sprint(name, "=", value.Len()))
+		case field.Name == "Version": // not a revision
+			words = append(words, fmt.Sprint("v", value.Uint()))
 		case field.Anonymous:
 			words = append(words, w.fields(value.Interface(), except...))
 		case value.Kind() == reflect.Bool:

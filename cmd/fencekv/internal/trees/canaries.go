@@ -17,36 +17,37 @@ func AdviseReleased(caller *cli.Caller, canaries []wire.Canary) string {
 			lines = append(lines, line)
 		}
 	}
-	const back = "To return to the released values: "
-	undos := wire.UndoOf(canaries...)
-	for _, u := range undos {
-		add(back + caller.Advise("fencekv rollback %s --only %s", u.Prefix, JoinRevisions(u.Only)))
-	}
 	for _, c := range canaries {
-		switch {
-		case c.Prefix == "" && len(c.Keys) == 0:
-			add("The canary " + term.Printable(c.Name) + " has a change that you may not read. Its owner can take it back")
-		case len(c.Keys) == 0: // no rollback undoes a restore
+		for _, u := range c.Undo {
+			add("To return to the released values: " + caller.Advise("fencekv rollback %s --only %s", u.Prefix, JoinRevisions(u.Only)))
+		}
+		for _, k := range c.UndoKeys {
+			add(adviseKey(caller, k))
+		}
+		if c.MoreUndoKeys > 0 {
+			add("After that, the status names " + term.CountOf(int(c.MoreUndoKeys), "further key") + " to take back")
+		}
+		if c.NoUndo != "" {
+			add("No rollback is advised, because " + term.Printable(c.NoUndo))
+		}
+		isComplete := len(c.Undo)+len(c.UndoKeys) > 0 && c.MoreUndoKeys == 0
+		if !isComplete && c.Prefix != "" {
 			add(AdviseHistory(caller, c.Prefix))
-		case len(undos) == 0:
-			for _, k := range c.Keys {
-				add(adviseKey(caller, k))
-			}
 		}
 	}
 	return strings.Join(lines, "\n")
 }
 
 // adviseKey is for a key whose writes no rollback of its tree takes back.
-func adviseKey(caller *cli.Caller, k wire.CanaryKey) string {
+func adviseKey(caller *cli.Caller, k wire.KeyUndo) string {
 	const back = "To return to the released value: "
 	switch {
 	case k.Gone:
 		return "The store no longer has the released value of " + term.Printable(k.Key) + ". Write a good one with fencekv put"
-	case k.Released == 0:
+	case k.Version == 0:
 		return back + caller.Advise("fencekv delete %s", k.Key)
 	}
-	return back + caller.Advise("fencekv rollback %s %s", k.Key, cli.VersionName(k.Released))
+	return back + caller.Advise("fencekv rollback %s %s", k.Key, cli.VersionName(k.Version))
 }
 
 // AdviseAccepting returns a further line for each write that waits for a canary.

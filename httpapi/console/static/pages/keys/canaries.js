@@ -4,15 +4,15 @@ import { h } from "../../lib/dom.js";
 import { count, plural, shellCommand } from "../../lib/format.js";
 import { folderLink, hiddenReason, missingWriteRight, undoButtons } from "./causes.js";
 import { spreadKey } from "./editor.js";
-import { byline, folderOf, keyLink, reasonOf } from "./parts.js";
-
-const MAX_WRITES = 64; // that the node names for one key
+import { byline, keyLink, reasonOf } from "./parts.js";
 
 /**
- * @typedef {{key: string, writes: number[], released: number, gone?: boolean}} TriedKey
+ * @typedef {{key: string, writes: number[], deleted?: boolean}} TriedKey
+ * @typedef {{key: string, version: number, gone?: boolean}} KeyUndo
  * @typedef {{name: string, state: string, failing?: boolean, failure?: string, second?: boolean,
  *   waiting: number, prefix?: string, revision?: number, restored?: boolean, keys?: TriedKey[],
- *   moreKeys?: number}} Canary
+ *   moreKeys?: number, undo?: {prefix: string, only: number[]}[], undoKeys?: KeyUndo[],
+ *   moreUndoKeys?: number, noUndo?: string}} Canary
  * @typedef {{consumers: number, name: string, checkFailure: string, hiddenIn?: string}} Checks
  * @typedef {{revision: number, reason: string}} Change
  * @typedef {{first: {name: string, hiddenIn?: string}, consumers: number, suspects?: Change[],
@@ -96,58 +96,51 @@ function canaryText(canary) {
  * Leads from failing canaries back to the released values, as `rollout status` does.
  * @param {any} context @param {Canary[]} failing @param {() => unknown} refresh
  */
-function undoAdvice(context, failing, refresh) {
-  const keys = keysOf(failing);
-  const [{ prefix, moreKeys }] = failing;
-  if (keys.length === 0 || failing.some((c) => c.restored)) { // no rollback undoes a restore
-    return prefix && h("p", "To find a change to undo, look at the changes of ",
-      folderLink(context.rights, prefix), ".");
-  }
-  const beyond = keys.find(({ gone, writes }) => gone || writes.length >= MAX_WRITES);
-  if (beyond) {
-    return h("p", "No rollback is advised, because the released value of ",
-      keyLink(beyond.key, ""), " is gone, or too many writes ago. Write a correct value.");
-  }
-  return undoOffer(context, undoOf(keys, prefix, moreKeys), refresh);
-}
-
-/** @param {any} context @param {object[]} undo @param {() => unknown} refresh */
-export function undoOffer(context, undo, refresh) {
+export function undoAdvice(context, failing, refresh) {
+  const undo = distinct(failing.flatMap((c) => c.undo ?? []));
+  const keys = distinct(failing.flatMap((c) => c.undoKeys ?? []));
+  const more = Math.max(...failing.map((c) => c.moreUndoKeys ?? 0));
+  const unadvised = failing.filter((c) => c.moreUndoKeys || !(c.undo ?? c.undoKeys));
   return [
-    h("p", { class: "row offer" }, "A rollback restores the last released values.",
-      undoButtons(context, { undo }, refresh)),
+    undo.length > 0 && h("p", { class: "row offer" },
+      "A rollback restores the last released values.", undoButtons(context, { undo }, refresh)),
     missingWriteRight(context.rights, undo),
+    keys.length > 0 && [
+      h("p", "No rollback of a folder restores just the released values. Take back each key:"),
+      h("ul", keys.map(keyUndoText), more > 0 && h("li", `${count(more)} more will follow here.`)),
+    ],
+    distinct(failing.flatMap((c) => c.noUndo ?? []))
+      .map((why) => h("p", `No rollback is advised, because ${why}.`)),
+    distinct(unadvised.flatMap((c) => c.prefix ?? [])).map((prefix) => h("p",
+      "To find a change to undo, look at the changes of ",
+      folderLink(context.rights, prefix), ".")),
   ];
 }
 
-/**
- * Returns the rollbacks that take back all writes of some keys. The keys of one folder need no
- * right on the rest of their layer.
- * @param {TriedKey[]} keys @param {string} [layer] @param {number} [moreKeys]
- */
-function undoOf(keys, layer, moreKeys) {
-  const folders = new Set(keys.map(({ key }) => folderOf(key)));
-  const spansFolders = folders.size > 1 || moreKeys;
-  if (layer && spansFolders) folders.add(layer);
-  const outermostFirst = [...folders].sort();
-  const undo = new Map();
-  for (const { key, writes } of keys) {
-    const prefix = outermostFirst.find((folder) => key.startsWith(folder));
-    undo.set(prefix, [...(undo.get(prefix) ?? []), ...writes]);
-  }
-  return [...undo].map(([prefix, writes]) => ({ prefix, only: [...new Set(writes)] }));
+/** @param {KeyUndo} undo */
+function keyUndoText({ key, version, gone }) {
+  const link = keyLink(key, "");
+  if (gone) return h("li", "Write a correct value to ", link, ". Its released one is gone.");
+  if (version === 0) return h("li", "Delete ", link, ".");
+  return h("li", "Roll ", link, ` back to v${version}.`);
+}
+
+/** Canaries whose writes belong together repeat the same advice. @param {any[]} items */
+function distinct(items) {
+  return [...new Map(items.map((item) => [JSON.stringify(item), item])).values()];
 }
 
 /**
  * A write that skips the canary spreads only its own key. So several keys need an accept, because
- * they may work only together.
+ * they may work only together. So does a delete, which can't be repeated.
  * @param {any} context @param {Canary[]} failing @param {() => unknown} refresh
  */
 export function forcingAdvice(context, failing, refresh) {
   const keys = new Set(keysOf(failing).map(({ key }) => key));
   const [key] = keys;
   const isOnlyKey = keys.size === 1 && !failing.some((c) => c.moreKeys || c.restored);
-  if (isOnlyKey) return spreadOffer(context, key, refresh);
+  const isDeleted = keysOf(failing).some(({ deleted }) => deleted);
+  if (isOnlyKey && !isDeleted) return spreadOffer(context, key, refresh);
   const accept = "fencekv rollout accept";
   const commands = failing.map(({ prefix, revision }) =>
     (prefix ? shellCommand(`${accept} --revision ${revision}`, prefix) : accept));

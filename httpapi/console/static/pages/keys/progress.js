@@ -2,7 +2,7 @@
 
 import { h, render } from "../../lib/dom.js";
 import { poll } from "../../lib/poll.js";
-import { forcingAdvice, spreadOffer, undoOffer } from "./canaries.js";
+import { forcingAdvice, spreadOffer, undoAdvice } from "./canaries.js";
 
 const STATES = {
   spreading: ["It is on its way to the consumers", "accent"],
@@ -35,11 +35,12 @@ export function progressView(context, { resource, revision }, ended, leave) {
         tone === "danger" && waysOut(progress, failing)));
   }
 
-  function waysOut({ state, undo, now }, failing) {
+  function waysOut({ state, now, deleted }, failing) {
     const refresh = () => {}; // the page polls by itself
-    const rollback = undo && undoOffer(context, undo, refresh);
-    if (now || failing.length === 0) return rollback; // no canary holds it back
-    if (!resource.endsWith("/")) return [rollback, spreadOffer(context, resource, refresh)];
+    if (now || failing.length === 0) return null; // no canary holds it back
+    const rollback = undoAdvice(context, failing, refresh);
+    const canBeRepeated = !resource.endsWith("/") && !deleted;
+    if (canBeRepeated) return [rollback, spreadOffer(context, resource, refresh)];
     // The canaries that block a write fail with other writes, which an accept would spread too.
     return [rollback, state === "refused" && forcingAdvice(context, failing, refresh)];
   }
