@@ -60,8 +60,9 @@ Exit code: the command's own (128 + N if signal N killed it), else 125 fencekv
 failed, 126 the command cannot run, 127 no such command.
 ` + help.Details + `
 With --signal, a change sends that signal to the command and its children
-instead of restarting it, at all instances at once. Its environment stays as it
-was, so the command must read the new values itself.
+instead of restarting it. The instances take no turns, but a canary still goes
+first. The environment stays as it was, so the command must read the new values
+itself.
 
 --keys and --exclude choose the keys, for example --exclude 'tls/*'. The pattern
 is compared with the key without the prefix. * stands for any text, also with
