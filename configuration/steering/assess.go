@@ -28,7 +28,7 @@ func reachedIf(condition bool) finding {
 func (d *decision) assess() (finding, Failure) {
 	s := d.Status
 	if d.Activity == Undoing {
-		return reachedIf(s.Counts.Trying+s.Counts.Waiting == 0), NoFailure
+		return reachedIf(s.Counts.Trying == 0 && !awaitsUndo(s)), NoFailure
 	}
 	if failure := d.findFailure(); failure != NoFailure {
 		return pending, failure

@@ -79,6 +79,18 @@ func (d *decision) beginUndo() {
 	d.Activity, d.wait, d.clock = Undoing, wait{}, nil
 }
 
+// awaitsUndo reports whether a consumer has yet to get the old values. Beside a failing canary, the others wait for its
+// write for good, so only those count that still run the change.
+func awaitsUndo(s *wire.RolloutStatus) bool {
+	if s.Rollout == nil || !slices.ContainsFunc(s.Canaries, func(c wire.Canary) bool { return c.Failing }) {
+		return s.Counts.Waiting > 0
+	}
+	return slices.ContainsFunc(s.Consumers, func(c wire.Consumer) bool {
+		runs := func(write uint64) bool { return c.Running >= write && !slices.Contains(c.RunningHeld, write) }
+		return c.State == wire.ConsumerWaiting && runs(s.Rollout.Revision) && c.Running < s.Rollout.Recorded
+	})
+}
+
 func (d *decision) afterUndoing() Step {
 	isExcused := d.isRevert && HasOnlySickMachines(d.Status)
 	if d.Status.State == wire.RolloutRefused && !isExcused {

@@ -103,7 +103,7 @@ func (s *State) NeedsAllConsumers() bool {
 	case Opening:
 		return s.Resumes
 	}
-	return s.isRevert
+	return s.Activity == Undoing
 }
 
 // HoldsBack reports whether the open stage is not the last one.

@@ -36,7 +36,20 @@ func DescribeRefusals(s *wire.RolloutStatus) string {
 	if more := blamed - len(lines); more > 0 {
 		lines = append(lines, fmt.Sprintf("and %d more", more))
 	}
+	if len(lines) == 0 {
+		return DescribeFailedWrite(s)
+	}
 	return strings.Join(lines, "\n")
+}
+
+// DescribeFailedWrite names the first canary that has failed, or returns "". No running consumer need refuse anything.
+func DescribeFailedWrite(s *wire.RolloutStatus) string {
+	for _, c := range s.Canaries {
+		if c.HasFailed() {
+			return "the canary " + c.Name + " has failed with a write that is still in the store"
+		}
+	}
+	return ""
 }
 
 // DescribeFlapping is for the failure Flapped.

@@ -273,7 +273,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "In cluster {{ $labels.cluster }}, a consumer of {{ $labels.prefix }} refuses its keys, crashes or fails its health check."
+          summary: "In cluster {{ $labels.cluster }}, a consumer of {{ $labels.prefix }} refuses its keys, crashes or fails its health check, or a write has failed at its canary."
           runbook_url: file:///usr/share/doc/fencekv/docs/operate/runbook.md#fencekvchangerefused
 
       - alert: FencekvConsumersBehind

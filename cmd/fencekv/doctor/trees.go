@@ -40,12 +40,14 @@ func checkChanges(c *Check, f *facts) string {
 	}
 	warnOfCauses("found", "A consumer has refused a change of %q.", "A consumer fails its health check after a change of %q.")
 	warnOfCauses("unclear", "A consumer of %q doesn't work with its keys, and the cause is not known.", "A consumer of %q fails its health check.")
+	hasFailedCanary := false
 	for _, state := range []string{wire.ConsumerRefused, wire.ConsumerLost} {
 		waiting, result := s.byPrefix("canary_waiting", state), Fail
 		if state == wire.ConsumerLost { // a deployment may have ended it
 			result = Warn
 		}
 		for _, prefix := range slices.Sorted(maps.Keys(waiting)) {
+			hasFailedCanary = true
 			const advice = "Run %s. It names the canary, and says how to take the write back, or to give it to all if it is good. " +
 				"A kill switch gets past it with `fencekv put --now`."
 			if waiting[prefix] == 0 {
@@ -57,7 +59,7 @@ func checkChanges(c *Check, f *facts) string {
 	}
 	for _, prefix := range slices.Sorted(maps.Keys(refused)) {
 		switch {
-		case refused[prefix] > 0 && hasCauses: // it may only follow the prefix that is to blame
+		case refused[prefix] > 0 && (hasCauses || hasFailedCanary): // it may only follow the prefix that is to blame
 		case refused[prefix] > 0:
 			warn("A consumer has refused the last change of %q.", prefix)
 		case lagging[prefix] > 0:

@@ -126,5 +126,8 @@ func warnOfUnproven(ctx context.Context, c *cli.Caller, prefix string) []string 
 	}
 	// A saved plan takes this note to other people, so it must not have the flags of this user's credential.
 	status := shell.Command("fencekv rollout status %s", prefix)
+	if len(trees.FailedCanaries(s.Canaries)) > 0 { // it need not be the last change
+		return []string{fmt.Sprintf("warning: a write has failed at a canary of %s. See %s", term.Printable(prefix), status)}
+	}
 	return []string{fmt.Sprintf("warning: the last change of %s is not rolled out. See %s", term.Printable(prefix), status)}
 }

@@ -28,6 +28,10 @@ func (n *narrator) announceSuccess(s *wire.RolloutStatus, details *wire.StagePro
 		cli.Notef(n.app, "warning: %s failed for other reasons, and could not test the change%s\nTo see why: %s\n",
 			term.CountOf(int(s.Counts.Unrelated), "consumer"), namesOf(s, wire.ConsumerRefused, wire.ConsumerLost), trees.StatusCommand(n.client, n.prefix))
 	}
+	if failure := steering.DescribeFailedWrite(s); failure != "" {
+		cli.Notef(n.app, "warning: %s, and the other consumers run without it\nTo see what to do: %s\n",
+			term.Printable(failure), trees.StatusCommand(n.client, n.prefix))
+	}
 	n.warnOfUnseen(s)
 	n.noteStops(details.Audience)
 	if u := details.Untried; u != nil {

@@ -121,7 +121,9 @@ func printStatus(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.Rollout
 			term.CountOf(int(s.Counts.Lagging), "consumer"))
 	default:
 		if len(s.Canaries) > 0 {
-			cli.Notef(a, "The others follow when the canary passes\n%s%s\n", trees.AdviseReleased(c, s.Canaries), adviseWaiting(c, s.Canaries))
+			// The writes of a second canary are probably harmless.
+			first := slices.DeleteFunc(slices.Clone(s.Canaries), func(c wire.Canary) bool { return c.Second })
+			cli.Notef(a, "The others follow when the canary passes\n%s%s\n", trees.AdviseReleased(c, first), adviseWaiting(c, s.Canaries))
 		}
 		return nil
 	}
@@ -280,6 +282,10 @@ func describeHidden(s *wire.RolloutStatus) (lines []string) {
 }
 
 func describeConsumers(s *wire.RolloutStatus) string {
+	hasOnlyCanary := len(s.Canaries) > 0 && s.Counts == wire.ConsumerCounts{}
+	if hasOnlyCanary {
+		return "no consumer reports"
+	}
 	if s.State == wire.RolloutUnwatched && s.Counts.Dropped == 0 {
 		return "no consumer reports"
 	}

@@ -63,7 +63,8 @@ func (r *Flags) inspect(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.
 	if !r.On {
 		return false, nil
 	}
-	if !r.isRequired() {
+	hasFailedWrite := len(trees.FailedCanaries(s.Canaries)) > 0 // also if no instance runs
+	if !r.isRequired() && !hasFailedWrite {
 		if err := checkInstances(ctx, c, s); r.givesWayTo(err) != nil { // a change would not be watched either
 			return false, nil
 		} else if err != nil {
