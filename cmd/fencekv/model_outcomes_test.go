@@ -180,6 +180,7 @@ func (w *world) checkUndoHelps(c *fleetChange) {
 		with := maps.Clone(without)
 		maps.Copy(with, c.values())
 		switch {
+		case i.current == nil && i.last().ended.Before(written): // it was down all along, so no sickness has caused the undo
 		case i.suits(with) == i.suits(without):
 		case i.suits(with):
 			balance++

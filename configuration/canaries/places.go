@@ -53,10 +53,18 @@ func (n *round) addLaterWrites(place int) bool {
 		return false
 	}
 	t := &n.Trials[place]
-	if t.Values, t.Rests = n.tidy(n.s, t.Values.union(n.valuesFor(place))), false; t.Failure != nil {
+	n.extend(t, n.valuesFor(place))
+	if t.Rests = false; t.Failure != nil {
 		t.Failure.IsRetried = true
 	}
 	return true
+}
+
+// extend gives a trial more writes. An unfinished change hides no write from a canary that stages hold back, so the gap
+// of such a write must stay.
+func (n *round) extend(t *trial, more version) {
+	joined, others := t.Values.union(more), only(n.unfinished...).gaps()
+	t.Values = n.tidy(n.s, joined.without(n.shelved)).union(joined.without(others))
 }
 
 // watch follows the canary of a trial.

@@ -177,7 +177,7 @@ func (n *round) release(isWitness func(*member) bool) {
 		m := n.canaryOf(t)
 		// For one that refuses its values these are later writes, which it gets after the released values.
 		if isTrying := !t.Rests && (m == nil || !m.refusesValues()); isTrying && len(n.beyond(n.s, t.Values, n.free)) > 0 {
-			t.Values = n.tidy(n.s, t.Values.union(n.free))
+			n.extend(t, n.free)
 		}
 	}
 }
