@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -13,19 +14,26 @@ import (
 	"github.com/fencekv/fencekv/test/bench/fleet"
 )
 
-const maxInstances = 60_000 // each has an address in 127.1.0.0/16
+const (
+	maxInstances  = 60_000 // each has an address in 127.1.0.0/16
+	maxServices   = 5_000  // each has a principal
+	usualServices = 20
+)
 
 // The values of the flags for fleets.
 var (
 	fleetKinds     = []string{fleet.Config, fleet.Exec, fleet.Registrations, fleet.Locks}
 	fleetAddresses = []string{"many", "one"}
 	fleetStores    = []string{"fencekv", "etcd"}
-	fleetPhases    = []string{"idle", "change", "rollout", "failover", "restart"}
+	fleetPhases    = []string{"idle", "change", "report", "refusal", "rollout", "failover", "restart"}
+
+	usualFleetPhases = []string{"idle", "change", "rollout", "failover", "restart"}
 )
 
 // fleetOptions are the options of the command fleet, and of that row of peers.
 type fleetOptions struct {
 	instances     int
+	services      int
 	changes       int // in the phase change
 	kinds         []string
 	addresses     []string
@@ -37,7 +45,8 @@ type fleetOptions struct {
 	instanceCPUs  string
 	busyLoops     int           // beside the nodes
 	health        bool          // checks in the instances
-	oneService    bool          // has all instances
+	sharedLast    bool          // see fleet.Plan
+	founder       string        // release or binary that founds the cluster of this build; may be empty
 	followerFirst bool          // among the endpoints; otherwise the leader
 	rotate        bool          // the endpoints, for each instance
 	ramp          time.Duration // of the start
@@ -45,7 +54,7 @@ type fleetOptions struct {
 }
 
 func (o *options) addFleetFlags(f *flag.FlagSet, command string) {
-	o.fleet = fleetOptions{kinds: fleetKinds, addresses: fleetAddresses, phases: fleetPhases}
+	o.fleet = fleetOptions{kinds: fleetKinds, addresses: fleetAddresses, phases: usualFleetPhases}
 	if command == "fleet" {
 		o.fleet.kinds = fleetKinds[:1]
 		o.fleet.addresses = fleetAddresses[:1]
@@ -69,7 +78,9 @@ func (o *options) addFleetFlags(f *flag.FlagSet, command string) {
 	f.StringVar(&o.fleet.instanceCPUs, "instance-cpus", "1", "`processors` of a fleet's instances, and of the callers of overload and processor")
 	f.IntVar(&o.fleet.busyLoops, "busy-loops", 0, "`number` of busy loops that share the nodes' processors once a fleet has started")
 	f.BoolVar(&o.fleet.health, "health", false, "give each instance a health check; only with -stores fencekv and -kinds config")
-	f.BoolVar(&o.fleet.oneService, "one-service", false, "put all instances of a fleet into one service")
+	f.IntVar(&o.fleet.services, "services", usualServices, "`number` of services that the instances of a fleet belong to")
+	f.BoolVar(&o.fleet.sharedLast, "shared-last", false, "let the services of a fleet share their last layer, instead of their first")
+	f.StringVar(&o.fleet.founder, "upgraded-from", "", "`release` or binary that founds the cluster under a fleet, which is then upgraded and not finalized")
 	f.BoolVar(&o.fleet.followerFirst, "follower-first", false, "make a follower the first endpoint of a fleet, instead of the leader")
 	f.BoolVar(&o.fleet.rotate, "rotate", false, "let each instance of fencekv begin the list of endpoints at another node")
 	f.DurationVar(&o.fleet.ramp, "ramp", 0, "spread the start of a fleet over this time, which counts towards -bound (default: all at once)")
@@ -79,6 +90,9 @@ func (o *options) addFleetFlags(f *flag.FlagSet, command string) {
 func (o *fleetOptions) check() error {
 	if o.instances < 1 || o.instances > maxInstances {
 		return fmt.Errorf("-instances must be 1 to %d", maxInstances)
+	}
+	if o.services < 1 || o.services > maxServices {
+		return fmt.Errorf("-services must be 1 to %d", maxServices)
 	}
 	if o.changes < 1 {
 		return errors.New("-changes must be 1 or more")
@@ -118,6 +132,10 @@ func fleets(ctx context.Context, o *options) error {
 
 // measureFleets adds a table for each chosen fleet to t, and reports whether all of fencekv's recovered.
 func measureFleets(ctx context.Context, o *options, keys *credentials, t *table) (recovered bool, err error) {
+	builds, err := o.builds(ctx)
+	if err != nil {
+		return false, err
+	}
 	recovered = true
 	for _, kind := range o.fleet.kinds {
 		addresses := o.fleet.addresses
@@ -127,22 +145,38 @@ func measureFleets(ctx context.Context, o *options, keys *credentials, t *table)
 		for _, from := range addresses {
 			plan := fleet.Plan{
 				Kind: kind, Instances: o.fleet.instances, ManyAddresses: from == "many", Ramp: o.fleet.ramp, Rotate: o.fleet.rotate,
-				Health: o.fleet.health, OneService: o.fleet.oneService,
+				Health: o.fleet.health, Services: o.fleet.services, SharedLast: o.fleet.sharedLast,
 			}
-			var runs []*fleetRun
-			for _, name := range o.storesUnder(kind) {
-				plan.Etcd = name == "etcd"
-				run := &fleetRun{options: o, plan: plan, name: name, figures: map[figureID]figure{}}
+			runs := o.runsOf(plan, builds[1:])
+			for _, run := range runs {
 				if err := run.measure(ctx, keys); err != nil {
-					return false, fmt.Errorf("%s of %s: %w", kind, name, err)
+					return false, fmt.Errorf("%s of %s: %w", kind, run.name, err)
 				}
-				recovered = recovered && (plan.Etcd || len(run.failures) == 0)
-				runs = append(runs, run)
+				if run.name == "fencekv" && len(run.failures) > 0 {
+					recovered = false
+				}
 			}
 			writeFleet(t, runs)
 		}
 	}
 	return recovered, nil
+}
+
+// runsOf returns a run for each chosen store, and then one for each other build. All builds get the same clients.
+func (o *options) runsOf(plan fleet.Plan, others []build) (runs []*fleetRun) {
+	add := func(o *options, name string) {
+		plan.Etcd = name == "etcd"
+		runs = append(runs, &fleetRun{options: o, plan: plan, name: name, figures: map[figureID]figure{}})
+	}
+	for _, name := range o.storesUnder(plan.Kind) {
+		add(o, name)
+	}
+	for _, b := range others {
+		other := *o
+		other.fencekv, other.fleet.exec, other.fleet.founder, other.profiles = b.binary, cmp.Or(o.fleet.exec, o.fencekv), "", ""
+		add(&other, b.name)
+	}
+	return runs
 }
 
 // storesUnder returns the stores to measure with a kind of fleet. etcd has nothing like exec --watch.

@@ -12,13 +12,16 @@ import (
 	"github.com/fencekv/fencekv/test/bench/fleet"
 )
 
+// settleTime follows a change, so that the last reports about it count towards its cost.
+const settleTime = time.Second
+
 // change makes several changes in a row. Each begins when the fleet is calm after the last one.
 func (r *fleetRun) change(ctx context.Context) error {
 	first, err := r.beginPhase()
 	if err != nil {
 		return err
 	}
-	usedBefore, err := usageOf(r.store.processes())
+	meter, err := r.startMeter()
 	if err != nil {
 		return err
 	}
@@ -35,14 +38,16 @@ func (r *fleetRun) change(ctx context.Context) error {
 			return r.endPhase(before)
 		}
 		seconds = append(seconds, r.figures[figureID{r.phase, changeSeconds}].value)
+		if err := sleep(ctx, settleTime); err != nil {
+			return err
+		}
 	}
-	used, err := usageOf(r.store.processes())
+	used, atRest, err := meter()
 	if err != nil {
 		return err
 	}
-	if idle, measured := r.figures[figureID{"idle", nodeSeconds}]; measured {
-		atRest := idle.value * time.Since(first.at).Seconds() / fleetIdleTime.Seconds()
-		r.set(changeCost, (used.since(usedBefore).cpu.Seconds()-atRest)/float64(r.fleet.changes))
+	if atRest > 0 {
+		r.set(changeCost, (used-atRest)/float64(r.fleet.changes))
 		r.set(idleCost, atRest/float64(r.fleet.changes))
 	}
 	slices.Sort(seconds)
@@ -63,7 +68,7 @@ func (r *fleetRun) rollout(ctx context.Context) error {
 	}
 	limited, cancel := context.WithTimeout(ctx, r.fleet.bound)
 	defer cancel()
-	apply := exec.CommandContext(limited, r.fencekv, "apply", "-", fleet.Layers(0)[1], "--format", "yaml",
+	apply := exec.CommandContext(limited, r.fencekv, "apply", "-", fleet.StagedLayer, "--format", "yaml",
 		"--rollout", "--stages", "each,25%", "--bake", "0s", "--min-consumers", fmt.Sprint(r.plan.Instances))
 	apply.Stdin = strings.NewReader("staged: true\n")
 	apply.Env = append(os.Environ(),

@@ -68,7 +68,8 @@ func (r *fleetRun) measure(ctx context.Context, keys *credentials) error {
 		return err
 	}
 	phases := map[string]func(context.Context) error{
-		"start": r.start, "idle": r.idle, "change": r.change, "rollout": r.rollout, "failover": r.failover, "restart": r.restart,
+		"start": r.start, "idle": r.idle, "change": r.change, "report": r.report, "refusal": r.refusal,
+		"rollout": r.rollout, "failover": r.failover, "restart": r.restart,
 	}
 	for _, name := range slices.Concat([]string{"start"}, fleetPhases) {
 		if name != "start" && !slices.Contains(r.fleet.phases, name) {
@@ -87,6 +88,10 @@ func (r *fleetRun) measure(ctx context.Context, keys *credentials) error {
 
 func (r *fleetRun) start(ctx context.Context) (err error) {
 	began := time.Now()
+	meter, err := r.startMeter()
+	if err != nil {
+		return err
+	}
 	r.instances, err = startCallerProcess(ctx, "instances", r.dir, r.plan, "taskset", "-c", r.fleet.instanceCPUs, r.fleet.clients)
 	if err != nil {
 		return err
@@ -102,6 +107,11 @@ func (r *fleetRun) start(ctx context.Context) (err error) {
 	if err := r.awaitRecovery(ctx, before); err != nil {
 		return err
 	}
+	used, _, err := meter()
+	if err != nil {
+		return err
+	}
+	r.set(startCost, used)
 	now, err := r.instances.ask(fleet.Request{Version: r.version, CountOpen: true})
 	if err != nil {
 		return err

@@ -24,6 +24,8 @@ var (
 	slowestSeconds  = quantity{"the same for the slowest change", 2}
 	changeCost      = quantity{"s of the nodes' CPU for a change", 2}
 	idleCost        = quantity{"s more that they use at rest in that time", 2}
+	startCost       = quantity{"s of the nodes' CPU until then", 2}
+	reportCost      = quantity{"ms of the nodes' CPU for a report", 2}
 	rolloutSeconds  = quantity{"s for a rollout in three stages", 1}
 	newConnections  = quantity{"new connections in that time", 0}
 	listedSeconds   = quantity{"s until the store lists all with it", 1}
@@ -38,8 +40,8 @@ var (
 	memoryMegabytes = quantity{"resident MB of the largest node", 0}
 
 	quantities = []quantity{ // in the order of the report
-		outageDials, leaderWasFirst, newTerms, writtenSeconds, changeSeconds, slowestSeconds, changeCost, idleCost, rolloutSeconds,
-		newConnections, listedSeconds, calmSeconds, allConnections, openConnections, losses, lockKept, longestGap,
+		outageDials, leaderWasFirst, newTerms, writtenSeconds, changeSeconds, slowestSeconds, changeCost, idleCost, reportCost, rolloutSeconds,
+		newConnections, listedSeconds, calmSeconds, allConnections, startCost, openConnections, losses, lockKept, longestGap,
 		nodeSeconds, diskMegabytes, memoryMegabytes,
 	}
 )
@@ -100,8 +102,9 @@ func describeFleet(p *fleet.Plan) string {
 	if p.Health {
 		what += " with health checks"
 	}
-	if p.OneService {
-		what += " in one service"
+	what += fmt.Sprintf(" in %d services", p.Services)
+	if p.SharedLast {
+		what += " that share their last layer"
 	}
 	if p.Rotate {
 		what += " with rotated endpoints"
@@ -154,12 +157,15 @@ func writeFigure(t *table, runs []*fleetRun, id figureID) {
 		return
 	}
 	share := math.NaN()
-	if len(values) == 2 {
+	if len(values) == 2 && len(runs) == 2 {
 		share = values[0] / values[1]
 	}
 	ratio := "–"
 	if share > 0 && !math.IsInf(share, 1) {
 		ratio = fmt.Sprintf("%.2f", share)
+	}
+	if !runs[len(runs)-1].plan.Etcd { // the targets are shares of etcd's figures
+		share = math.NaN()
 	}
 	t.row(append(cells, ratio, runs[0].verdictOn(id, share))...)
 }

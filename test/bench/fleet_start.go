@@ -32,13 +32,36 @@ func (r *fleetRun) startStore(ctx context.Context, keys *credentials) error {
 	if err != nil {
 		return err
 	}
-	r.dir = f.dir
+	r.dir, r.store = f.dir, f
+	if err := r.foundWithRelease(ctx, f); err != nil {
+		return err
+	}
 	if err := r.startPinned(ctx, f, f.http); err != nil {
 		return err
 	}
 	r.plan.AdminSecret = keys.secret
-	r.plan.Secrets, err = f.addServices(ctx)
+	r.plan.Secrets, err = f.addServices(ctx, &r.plan)
 	return err
+}
+
+// foundWithRelease lets the release of -upgraded-from found the cluster, and stops it again.
+func (r *fleetRun) foundWithRelease(ctx context.Context, f *fencekv) error {
+	if r.fleet.founder == "" {
+		return nil
+	}
+	founder, err := findBuild(ctx, r.overload.releases, r.fleet.founder)
+	if err != nil {
+		return fmt.Errorf("-upgraded-from: %w", err)
+	}
+	setBinary := func(binary string) {
+		for _, p := range f.processes() {
+			p.Binary = binary
+		}
+	}
+	setBinary(founder.binary)
+	defer setBinary(f.binary)
+	defer f.stop()
+	return f.start(ctx)
 }
 
 // startPinned starts the nodes on their processors. It orders the endpoints, because fencekv's clients
@@ -83,27 +106,33 @@ func startBusyLoops(ctx context.Context, count int, cpus string) error {
 	return nil
 }
 
-// addServices gives each service of a fleet a principal with the default limits, and returns their secrets.
-func (s *fencekv) addServices(ctx context.Context) (secrets []string, err error) {
-	var change wire.AccessChange
-	for service := range fleet.Services {
+const defaultWatches = 1_000 // of one principal at one node
+
+// addServices gives each service of a fleet a principal, and returns their secrets. Only a large one gets more than the
+// default limits.
+func (s *fencekv) addServices(ctx context.Context, plan *fleet.Plan) (secrets []string, err error) {
+	for service := range plan.Services {
+		var change wire.AccessChange
 		name := fmt.Sprint("service-", service)
 		secret := wire.NewSecret()
 		change.Principals = append(change.Principals, wire.Principal{Name: name, Grants: []wire.Grant{
 			{Prefix: fleet.ConfigPrefix, Rights: []string{"read"}},
-			{Prefix: fleet.Layers(service)[2], Rights: []string{"rollout"}},
+			{Prefix: plan.Layers(service)[2], Rights: []string{"rollout"}},
 			{Prefix: fleet.InstancePrefix, Rights: []string{"read", "write", "lock"}},
 		}})
+		if size := plan.Instances / plan.Services; size > defaultWatches/2 {
+			change.Principals[0].Limits.Watches = 2 * int64(size)
+		}
 		change.Credentials = append(change.Credentials, wire.Credential{ID: secret.ID, Principal: name, Sum: secret.Sum[:]})
 		secrets = append(secrets, secret.Text)
-	}
-	body, err := json.Marshal(change)
-	if err != nil {
-		return nil, err
-	}
-	var changed wire.AccessChanged
-	if err := s.send(ctx, http.MethodPost, s.http[0]+wire.RouteAccess, string(body), &changed); err != nil {
-		return nil, fmt.Errorf("add the services: %w", err)
+		body, err := json.Marshal(change)
+		if err != nil {
+			return nil, err
+		}
+		var changed wire.AccessChanged
+		if err := s.send(ctx, http.MethodPost, s.http[0]+wire.RouteAccess, string(body), &changed); err != nil {
+			return nil, fmt.Errorf("add the services: %w", err)
+		}
 	}
 	return secrets, nil
 }

@@ -137,7 +137,7 @@ func run(ctx context.Context, args []string) error {
 	f := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	f.StringVar(&o.fencekv, "fencekv", "../../bin/fencekv", "`binary` under measurement")
 	f.StringVar(&o.before, "before", "", "another fencekv `binary` for peers, footprint, commands, idle and import to compare with")
-	f.Func("beside", "`list` of other builds for stalls, gaps and processor: releases, binaries, or none\n(default: 0.10.0 for gaps, and 0.8.0 for processor)", o.setBeside)
+	f.Func("beside", "`list` of other builds for stalls, gaps, processor and fleet: releases, binaries, or none\n(default: 0.10.0 for gaps, and 0.8.0 for processor)", o.setBeside)
 	f.Int64Var(&o.megabytes, "megabytes", 230, "`size` of the store in stalls and gaps")
 	f.StringVar(&o.python, "python", "/usr/bin/python3", "`binary` that can import etcd3, for etcd's side of the rows of Python")
 	f.StringVar(&o.etcd, "etcd", "../../bin/etcd", "`binary` to compare with")

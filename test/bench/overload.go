@@ -171,7 +171,7 @@ func (r *overloadRun) prepare(ctx context.Context, keys *credentials) error {
 	if err := r.store.start(ctx); err != nil {
 		return err
 	}
-	secrets, err := r.store.addServices(ctx)
+	secrets, err := r.store.addServices(ctx, &fleet.Plan{Services: usualServices})
 	if err != nil {
 		return err
 	}

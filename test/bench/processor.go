@@ -69,7 +69,7 @@ func comparePinned(ctx context.Context, o *options, keys *credentials, builds []
 			return err
 		}
 		plan := overload.Plan{Load: "http", Duration: o.duration, CA: keys.client.CA, Prefix: fleet.InstancePrefix}
-		if plan.Secrets, err = s.addServices(ctx); err != nil {
+		if plan.Secrets, err = s.addServices(ctx, &fleet.Plan{Services: usualServices}); err != nil {
 			return err
 		}
 		all = append(all, &pinnedBuild{cluster: s, plan: plan})

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -16,7 +18,8 @@ const (
 	writePeriod    = 500 * time.Millisecond
 	bystanderPause = 50 * time.Millisecond // after its client has given up
 	keysInLayer    = 10
-	maxChanges     = 16 // more than a run has phases
+	fillers        = 100 // write the layers at the same time
+	maxChanges     = 16  // more than a run has phases
 )
 
 // store is what the bystander needs of fencekv or etcd.
@@ -72,18 +75,21 @@ func connect(plan *Plan, dial dialFunc) (store, error) {
 }
 
 func (b *bystander) fillLayers(ctx context.Context) error {
-	layers := Layers(0)
-	for service := 1; service < Services; service++ {
-		layers = append(layers, Layers(service)[2])
+	layers := []string{baseLayer, StagedLayer}
+	for service := range b.Services {
+		layers = append(layers, ownLayer(service))
 	}
+	var writers errgroup.Group
+	writers.SetLimit(fillers)
 	for n, layer := range layers {
 		for k := range keysInLayer {
-			if _, err := b.store.put(ctx, fmt.Sprintf("%ssetting%d_%d", layer, n, k), "a value of ordinary length"); err != nil {
+			writers.Go(func() error {
+				_, err := b.store.put(ctx, fmt.Sprintf("%ssetting%d_%d", layer, n, k), "a value of ordinary length")
 				return err
-			}
+			})
 		}
 	}
-	return nil
+	return writers.Wait()
 }
 
 func (b *bystander) respond(ctx context.Context, r Request) Status {

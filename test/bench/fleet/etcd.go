@@ -51,12 +51,12 @@ func (s etcdStore) followConfig(ctx context.Context, i *instance) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var reads []clientv3.Op
-	for _, layer := range Layers(i.service) {
+	for _, layer := range i.layers {
 		reads = append(reads, clientv3.OpGet(layer, clientv3.WithPrefix()))
 	}
 	// etcd is slow to catch up thousands of watches that begin at an earlier revision, so they come first.
 	var watches []clientv3.WatchChan
-	for _, layer := range Layers(i.service) {
+	for _, layer := range i.layers {
 		watch := s.Watch(ctx, layer, clientv3.WithPrefix(), clientv3.WithCreatedNotify())
 		if created := <-watch; !created.Created {
 			return errors.Join(errors.New("a watch has not begun"), created.Err())

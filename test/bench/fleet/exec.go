@@ -49,7 +49,7 @@ func (f *instances) execPreparer() (func(*instance) (lifeFunc, error), error) {
 // execCommand restarts its command at once, so that no wait for other instances or changes is measured.
 func (f *instances) execCommand(ctx context.Context, i *instance) *exec.Cmd {
 	args := []string{"exec", "--watch", "--max-parallel", "0", "--wait", "10ms:10ms", "--healthy-after", "1s"}
-	for _, layer := range Layers(i.service) {
+	for _, layer := range i.layers {
 		args = append(args, "--prefix", layer)
 	}
 	cmd := exec.CommandContext(ctx, f.Binary, append(args, "--", "sh", "-c", execScript, strconv.Itoa(i.number))...)

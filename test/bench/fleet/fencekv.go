@@ -2,7 +2,9 @@ package fleet
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"path"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
@@ -25,13 +27,17 @@ func (f *instances) prepareFencekv(i *instance) (lifeFunc, error) {
 func (i *instance) followConfig(ctx context.Context, c *client.Client, hasHealth bool) error {
 	type settings = map[string]any
 	use := func(s *settings) error {
+		_, isBad := (*s)[path.Base(BadKey)]
+		if i.refuses.Store(isBad); isBad {
+			return errors.New("a bad setting")
+		}
 		var version int64
 		_, err := fmt.Sscan(fmt.Sprint((*s)["version"]), &version)
 		i.setVersion(version)
 		return err
 	}
 	options := client.ConfigOptions[settings]{
-		Layers: Layers(i.service), Name: fmt.Sprint("instance-", i.number), Check: use, OnError: i.note,
+		Layers: i.layers, Name: fmt.Sprint("instance-", i.number), Check: use, OnError: i.note,
 	}
 	if hasHealth {
 		options.Health = func(context.Context) error {

@@ -26,16 +26,19 @@ const (
 )
 
 const (
-	// Services is the number of services that the instances belong to.
-	Services = 20
 	// LockTTL is that of the bystander's lock and of the instances' locks.
 	LockTTL = 15 * time.Second
 	// ConfigPrefix is above all layers.
 	ConfigPrefix = "config/"
+	// StagedLayer is the layer that a rollout changes. All services follow it.
+	StagedLayer = ConfigPrefix + "production/"
+	// BadKey makes each instance of Config refuse its values, as long as it exists.
+	BadKey = baseLayer + "bad"
 	// InstancePrefix is above the keys of registrations and locks.
 	InstancePrefix = "instances/"
 
-	versionKey  = ConfigPrefix + "base/version"
+	baseLayer   = ConfigPrefix + "base/"
+	versionKey  = baseLayer + "version"
 	callTimeout = 10 * time.Second
 	retryPause  = time.Second // of an instance, after its client has given up
 )
@@ -46,7 +49,8 @@ type Plan struct {
 	Etcd          bool // otherwise fencekv
 	Kind          string
 	Instances     int
-	OneService    bool          // all instances belong to the first service
+	Services      int           // that the instances belong to
+	SharedLast    bool          // each service has its own layer first, so that all report in one folder
 	Health        bool          // each instance of Config has a health check, which passes
 	ManyAddresses bool          // each instance calls from its own loopback address
 	Ramp          time.Duration // over which the instances start
@@ -88,6 +92,7 @@ type Status struct {
 
 	// These are only for the instances.
 	Checked     int   // those of Done whose health check has run with the version
+	Refusing    int   // instances that have refused BadKey
 	Dials       int64 // including those that failed
 	Connections int64 // that were ever opened
 	Open        int   // connections now
@@ -99,9 +104,14 @@ type Status struct {
 }
 
 // Layers returns the prefixes that a service follows.
-func Layers(service int) []string {
-	return []string{ConfigPrefix + "base/", ConfigPrefix + "production/", fmt.Sprintf("%sservice-%d/", ConfigPrefix, service)}
+func (p *Plan) Layers(service int) []string {
+	if p.SharedLast {
+		return []string{ownLayer(service), StagedLayer, baseLayer}
+	}
+	return []string{baseLayer, StagedLayer, ownLayer(service)}
 }
+
+func ownLayer(service int) string { return fmt.Sprintf("%sservice-%d/", ConfigPrefix, service) }
 
 // Serve runs the plan in the first line of in, and responds to the requests after it until in ends.
 func Serve(in io.Reader, out io.Writer) error {

@@ -23,10 +23,12 @@ type instances struct {
 type instance struct {
 	*troubles
 	number, service int
+	layers          []string
 	dial            dialFunc
 	wanted          atomic.Int64  // version
 	changed         chan struct{} // holds a value after wanted has changed
 	checked         atomic.Int64  // the version at its last health check
+	refuses         atomic.Bool   // its newest values
 	pid             atomic.Int64  // of `exec --watch`
 
 	mu      sync.Mutex // guards the fields below
@@ -64,10 +66,8 @@ func startInstances(ctx context.Context, plan *Plan) (responder, error) {
 		if plan.ManyAddresses {
 			source = net.IPv4(127, 1, byte(n/250), byte(n%250+1))
 		}
-		i := &instance{troubles: &f.troubles, number: n, service: n % Services, dial: f.from(source), changed: make(chan struct{}, 1)}
-		if plan.OneService {
-			i.service = 0
-		}
+		i := &instance{troubles: &f.troubles, number: n, service: n % plan.Services, dial: f.from(source), changed: make(chan struct{}, 1)}
+		i.layers = plan.Layers(i.service)
 		i.wanted.Store(1)
 		f.all = append(f.all, i)
 	}
@@ -115,6 +115,9 @@ func (f *instances) respond(r Request) (_ Status, err error) {
 	}
 	s := f.status()
 	for _, i := range f.all {
+		if i.refuses.Load() {
+			s.Refusing++
+		}
 		version, since := i.state()
 		if version < r.Version {
 			continue
