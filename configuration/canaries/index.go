@@ -87,6 +87,11 @@ type loggedWrite struct {
 // changesTree is false for the values that expire, unless they have replaced one that didn't.
 func changesTree(v *fsm.Value) bool { return !v.Leased || !v.NoPast }
 
+// isControlKey reports whether a key may be the record of a rollout, an accept or a schema.
+func isControlKey(key string) bool {
+	return rollouts.IsRecordKey(key) || strings.HasSuffix(key, wire.AcceptedSuffix) || strings.HasPrefix(key, fsm.SchemaPrefix)
+}
+
 // catchUp needs x.mu.
 func (x *Index) catchUp(s *fsm.State) {
 	if !x.feed.advance(s, x.Recent, x.note) || x.layers == nil || max(len(x.layers), len(x.lookups)) > maxIndexed {
@@ -96,7 +101,7 @@ func (x *Index) catchUp(s *fsm.State) {
 
 func (x *Index) note(change fsm.Change) {
 	key, revision := change.Key, change.Value.Revision
-	if rollouts.IsRecordKey(key) || strings.HasSuffix(key, wire.AcceptedSuffix) || strings.HasPrefix(key, fsm.SchemaPrefix) {
+	if isControlKey(key) {
 		x.control = revision
 	}
 	for _, n := range x.lengths {

@@ -3,9 +3,7 @@ package canaries
 import (
 	"bytes"
 	"errors"
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
@@ -31,6 +29,7 @@ type Keeper struct {
 
 	roster roster
 	seen   map[Service]*attention
+	agenda agenda
 }
 
 // attention says when a service must be looked at again.
@@ -67,31 +66,55 @@ var (
 // Plan returns the records that must change. Store them before the next call, and call Refused for those that the
 // store refuses.
 func (k *Keeper) Plan(s *fsm.State, now time.Time) (updates []Update) {
-	k.roster.keepsEnded = true
-	k.roster.catchUp(s, k.Index.Recent)
-	if k.seen == nil {
-		k.seen = map[Service]*attention{}
-	}
-	maps.DeleteFunc(k.seen, func(service Service, _ *attention) bool { return k.roster.services[service] == nil })
 	var due []Service
-	records := map[string]int{} // by principal
-	for service, t := range k.roster.services {
-		if k.seen[service] == nil {
-			k.seen[service] = &attention{layers: service.Layers(), after: s.Revision()}
+	for service := range k.candidates(s, now) {
+		t, a := k.roster.services[service], k.seen[service]
+		if t == nil {
+			delete(k.seen, service)
+			continue
 		}
-		if t.hasRecord {
-			records[service.sender]++
+		if a == nil {
+			a = &attention{layers: service.Layers(), after: s.Revision()}
+			k.seen[service] = a
+			k.agenda.add(service, a)
 		}
-		if k.isDue(s, k.seen[service], t, now) {
+		if k.isDue(s, a, t, now) {
 			due = append(due, service)
+		} else {
+			k.agenda.update(a)
 		}
 	}
+	added := map[string]int{} // records, by principal
 	for _, service := range due {
-		if u, isNeeded := k.plan(s, service, k.roster.take(service), records, now); isNeeded {
+		if u, isNeeded := k.plan(s, service, k.roster.take(service), added, now); isNeeded {
 			updates = append(updates, u)
 		}
+		k.agenda.update(k.seen[service])
+	}
+	if len(k.seen) == 0 { // the leader needs to watch no folder
+		k.agenda = newAgenda()
 	}
 	return updates
+}
+
+// candidates returns at least the services that are due, and those that have come or gone.
+func (k *Keeper) candidates(s *fsm.State, now time.Time) map[Service]bool {
+	if k.seen == nil {
+		k.seen, k.roster.keepsEnded = map[Service]*attention{}, true
+	}
+	hasAllChanges := k.roster.catchUp(s, k.Index.Recent, k.agenda.note)
+	services := k.roster.takeTouched()
+	if hasAllChanges && !k.agenda.concernsAll && now.Before(k.agenda.dueAt) {
+		k.agenda.takeWritten(services)
+		return services
+	}
+	k.agenda = newAgenda()
+	for service, a := range k.seen {
+		if services[service] = true; k.roster.services[service] != nil {
+			k.agenda.add(service, a)
+		}
+	}
+	return services
 }
 
 func (k *Keeper) isDue(s *fsm.State, a *attention, t *team, now time.Time) bool {
@@ -106,7 +129,7 @@ func (k *Keeper) isDue(s *fsm.State, a *attention, t *team, now time.Time) bool 
 }
 
 // plan looks at one service.
-func (k *Keeper) plan(s *fsm.State, service Service, members []*member, records map[string]int, now time.Time) (Update, bool) {
+func (k *Keeper) plan(s *fsm.State, service Service, members []*member, added map[string]int, now time.Time) (Update, bool) {
 	a, u := k.seen[service], Update{Service: service, KeptRecord: fsm.KeptRecord{Key: service.RecordKey()}}
 	e := s.Entry(u.Key)
 	if e != nil && !e.Now.Deleted {
@@ -130,12 +153,12 @@ func (k *Keeper) plan(s *fsm.State, service Service, members []*member, records 
 	case r != nil:
 	case reporter == nil:
 		return u, u.If != 0
-	case u.If == 0 && records[service.sender] >= MaxRecords:
+	case u.If == 0 && k.roster.records[service.sender]+added[service.sender] >= MaxRecords:
 		a.refuse(errTooManyRecords, now)
 		return u, false
 	default:
 		r = k.Index.firstRecord(s, service, members, now)
-		records[service.sender]++
+		added[service.sender]++
 	}
 	k.Index.advance(s, r, withCanaries(s, r, members), clock{now, k.Since})
 	if r.IdleMs != 0 && now.Sub(time.UnixMilli(r.IdleMs)) >= keepIdleFor && !r.hasFailure() {
@@ -181,12 +204,15 @@ func (k *Keeper) Refused(u Update, why error, now time.Time) {
 	if a.refuse(why, now); u.If != 0 && u.Value != nil {
 		a.dueAt = now
 	}
+	k.agenda.update(a)
 }
 
 // Repeat makes the next Plan look at some services again, because their updates may be lost.
 func (k *Keeper) Repeat(updates []Update, now time.Time) {
 	for _, u := range updates {
-		k.seen[u.Service].dueAt = now
+		a := k.seen[u.Service]
+		a.dueAt = now
+		k.agenda.update(a)
 	}
 }
 
@@ -211,6 +237,9 @@ func Command(level uint64, requestID string, updates []Update) *fsm.Command {
 
 // Problem returns a service whose record can't be stored, why, and how many such services there are.
 func (k *Keeper) Problem() (worst Service, count int, why error) {
+	if !k.agenda.hasProblem {
+		return worst, 0, nil
+	}
 	for service, a := range k.seen {
 		if a.problem == nil {
 			continue
@@ -223,29 +252,7 @@ func (k *Keeper) Problem() (worst Service, count int, why error) {
 }
 
 // DueAt returns when Plan may have work although no key has changed. It is zero without any service.
-func (k *Keeper) DueAt() (at time.Time) {
-	for _, a := range k.seen {
-		if at.IsZero() || a.dueAt.Before(at) {
-			at = a.dueAt
-		}
-	}
-	return at
-}
+func (k *Keeper) DueAt() time.Time { return k.agenda.dueAt }
 
 // Folders returns the prefixes under which a write may give Plan work, apart from wire.RolloutPrefix.
-func (k *Keeper) Folders() (folders []string) {
-	known := map[string]bool{}
-	for _, a := range k.seen {
-		for _, layer := range a.layers {
-			known[topFolder(layer)] = true
-		}
-	}
-	return slices.Sorted(maps.Keys(known))
-}
-
-func topFolder(layer string) string {
-	if slash := strings.IndexByte(layer, '/'); slash >= 0 {
-		return layer[:slash+1]
-	}
-	return layer
-}
+func (k *Keeper) Folders() []string { return slices.Clone(k.agenda.folders) }

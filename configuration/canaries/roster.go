@@ -11,11 +11,13 @@ import (
 
 // roster has the reports of the store by service. Only one goroutine at a time may use it.
 type roster struct {
-	keepsEnded bool // until take has returned them
+	keepsEnded bool // until take has returned them. Only then does it fill touched
 
 	feed     feed
 	services map[Service]*team
 	byKey    map[string]Service // of reports and records
+	records  map[string]int     // how many each principal has
+	touched  map[Service]bool   // whose teams have changed since takeTouched
 }
 
 // team is one service in the roster.
@@ -26,20 +28,38 @@ type team struct {
 	changed   uint64 // no report or record was written after this revision
 }
 
-func (r *roster) catchUp(s *fsm.State, recent Recent) {
+// catchUp also passes each change to observe. It returns false if it has read all reports again instead.
+func (r *roster) catchUp(s *fsm.State, recent Recent, observe func(fsm.Change)) bool {
 	note := func(change fsm.Change) {
+		observe(change)
 		if strings.HasPrefix(change.Key, wire.RolloutPrefix) {
 			r.note(s, change.Key, s.Entry(change.Key))
 		}
 	}
 	if r.feed.advance(s, recent, note) && r.services != nil {
-		return
+		return true
 	}
-	r.services, r.byKey = map[Service]*team{}, map[string]Service{}
+	r.services, r.byKey, r.records, r.touched = map[Service]*team{}, map[string]Service{}, nil, nil
 	r.read(s, wire.RolloutPrefix)
+	return false
+}
+
+func (r *roster) touch(service Service) {
+	if r.keepsEnded {
+		r.touched[service] = true
+	}
+}
+
+func (r *roster) takeTouched() map[Service]bool {
+	touched := r.touched
+	r.touched = map[Service]bool{}
+	return touched
 }
 
 func (r *roster) read(s *fsm.State, prefix string) {
+	if r.records == nil {
+		r.records, r.touched = map[string]int{}, map[Service]bool{}
+	}
 	for e := range s.ScanEntries(prefix, "") {
 		r.note(s, e.Key, e)
 	}
@@ -63,6 +83,7 @@ func (r *roster) note(s *fsm.State, key string, e *fsm.Entry) {
 		}
 		t, r.byKey[strings.Clone(key)] = r.teamOf(stored.service()), stored.service()
 		t.hasRecord = true
+		r.records[stored.Sender]++
 	} else {
 		return
 	}
@@ -70,6 +91,7 @@ func (r *roster) note(s *fsm.State, key string, e *fsm.Entry) {
 }
 
 func (r *roster) teamOf(service Service) *team {
+	r.touch(service)
 	if r.services[service] == nil {
 		r.services[service] = &team{members: map[string]*member{}}
 	}
@@ -84,7 +106,11 @@ func (r *roster) drop(service Service, key string) *team {
 		delete(t.members, key)
 	} else {
 		t.hasRecord = false
+		if r.records[service.sender]--; r.records[service.sender] == 0 {
+			delete(r.records, service.sender)
+		}
 	}
+	r.touch(service)
 	delete(r.byKey, key)
 	if len(t.members) == 0 && !t.hasRecord {
 		delete(r.services, service)
@@ -119,7 +145,7 @@ func (r *roster) take(service Service) []*member {
 func (x *Index) runningMembers(s *fsm.State, service Service, onlyIfUnhealthy bool) []*member {
 	x.rosterMu.Lock()
 	defer x.rosterMu.Unlock()
-	x.roster.catchUp(s, x.Recent)
+	x.roster.catchUp(s, x.Recent, func(fsm.Change) {})
 	if t := x.roster.services[service]; t == nil || onlyIfUnhealthy && t.unhealthy == 0 {
 		return nil
 	}
