@@ -249,12 +249,27 @@ func (l *lister) addKeys(c *canary, n *round, t *trial) {
 			Deleted: newest == nil || newest.Deleted,
 		})
 	}
+	if slices.ContainsFunc(c.tried, func(k triedKey) bool { return n.mayBeCorrected(t, k) }) {
+		c.NoUndo = cmp.Or(c.NoUndo, whyRewritten)
+	}
 	if c.Restored {
 		c.NoUndo = whyRestored
 	}
 	if prefix := folderOf(layer); l.mayRead(prefix) {
 		c.Prefix, c.Revision = prefix, revision
 	}
+}
+
+// mayBeCorrected reports whether a failed key has another value by now, with which nobody has failed yet.
+func (n *round) mayBeCorrected(t *trial, k triedKey) bool {
+	newest := k.writes[0]
+	if t.Failure == nil || k.isGone || newest <= n.failedUpTo() || n.repeats(t).has(newest) {
+		return false
+	}
+	return !slices.ContainsFunc(n.members, func(m *member) bool {
+		isCanary := n.trialOf(m.id) != nil
+		return isCanary && m.has(newest) && (m.fails() || m.hasEnded && !m.isOrderly)
+	})
 }
 
 // keysOf returns the keys that a canary tries. Once it fails, they are those with which the failure began.

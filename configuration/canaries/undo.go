@@ -20,6 +20,7 @@ import (
 const (
 	whyRestored   = "no rollback undoes a restore"
 	whyHidden     = "you may not read all keys of the change"
+	whyRewritten  = "a later write of a failed key is yet to be tried, and may be the correction"
 	whyUnfinished = "an unfinished rollout has changed one of the keys, and may be the correction"
 )
 
@@ -141,6 +142,18 @@ func (l *lister) isExact(undo wire.Undo, keys []triedKey) bool {
 	})
 }
 
+// isBusy reports whether a key of the folder has been written several times since the writes to undo. A rollback of
+// the folder would never find it unchanged, and its lock would make that key's writer need a token from then on.
+func isBusy(s *fsm.State, undo wire.Undo) bool {
+	const several = 4
+	for e := range history.ScanEntries(s, undo.Prefix) {
+		if !e.Now.Leased && len(e.Earlier) >= several && e.Earlier[several-1].Revision > slices.Max(undo.Only) {
+			return true
+		}
+	}
+	return false
+}
+
 // reverted is a result of history.Revert.
 type reverted struct {
 	changes    []history.KeyChange
@@ -152,7 +165,7 @@ func (l *lister) revert(undo wire.Undo) (changes []history.KeyChange, isPossible
 	id := fmt.Sprint(undo)
 	if _, isKnown := l.reverts[id]; !isKnown {
 		changes, err := history.Revert(l.s, undo.Prefix, undo.Only)
-		l.reverts[id] = reverted{changes, err == nil}
+		l.reverts[id] = reverted{changes, err == nil && !isBusy(l.s, undo)}
 	}
 	return l.reverts[id].changes, l.reverts[id].isPossible
 }

@@ -46,7 +46,7 @@ func TestAdviceForManyWrites(t *testing.T) {
 	scenario.Observe(t, `service web --canaries; retain cfg/; put cfg/web/size=old
 		healthy web1 web2
 		put cfg/web/size=bad; sick web2
-		repeat 70 put cfg/web/size=worse`, func(s *fsm.State) {
+		repeat 70 put cfg/web/size=worse; sick web2`, func(s *fsm.State) {
 		if all := canaries.List(s, "cfg/", time.Now(), func(string) bool { return true }); len(all) > 0 {
 			got = all[0]
 		}
@@ -130,7 +130,7 @@ func checkAdvice(s *fsm.State, prefix string, seen map[string]int) error {
 			return fmt.Errorf("%s has failed with no keys", c.Name)
 		}
 		if c.NoUndo != "" {
-			if seen["none"]++; !strings.Contains(c.NoUndo, "unfinished rollout") || len(c.Undo)+len(c.UndoKeys) > 0 {
+			if seen["none"]++; !strings.Contains(c.NoUndo, "may be the correction") || len(c.Undo)+len(c.UndoKeys) > 0 {
 				return fmt.Errorf("%s has no advice, because %s", c.Name, c.NoUndo)
 			}
 			continue

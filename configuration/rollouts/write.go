@@ -88,7 +88,9 @@ func (w *spread) addKey(e *fsm.Entry) {
 			w.isUrgent = v.Revision == w.revision && history.IsUrgent(v)
 			break
 		}
-		k.writes = append(k.writes, v.Revision)
+		if !v.Leased { // no canary holds those back by name
+			k.writes = append(k.writes, v.Revision)
+		}
 	}
 	w.keys = append(w.keys, k)
 }
@@ -244,7 +246,8 @@ func (w *spread) sortCanaries() (trying, failed, blocking []wire.Canary) {
 			awaitsSecond = awaitsSecond || c.Second
 		case c.HasFailed():
 			blocking = append(blocking, c)
-			isBlocked = isBlocked || c.Second || c.Restored
+			isFinal := c.State == wire.ConsumerLost || w.hasFailedWithIt(c) // or it gets this write, which may be the correction
+			isBlocked = isBlocked || c.Second || c.Restored && isFinal
 		}
 	}
 	// The first canary may fail with a correction only because of its other keys.

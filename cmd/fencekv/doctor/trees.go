@@ -49,7 +49,7 @@ func checkChanges(c *Check, f *facts) string {
 		for _, prefix := range slices.Sorted(maps.Keys(waiting)) {
 			hasFailedCanary = true
 			const advice = "Run %s. It names the canary, and says how to take the write back, or to give it to all if it is good. " +
-				"A kill switch gets past it with `fencekv put --now`."
+				"A kill switch gets past a failed write with `fencekv put --now`, but not past a failed restore."
 			if waiting[prefix] == 0 {
 				add(result, advice, "The canary of %q has failed.", prefix)
 				continue

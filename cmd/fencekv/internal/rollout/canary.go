@@ -67,7 +67,7 @@ func describeFailingCanary(all []wire.Canary) string {
 // adviseWaiting returns further lines about the writes that wait for canaries.
 func adviseWaiting(c *cli.Caller, all []wire.Canary) string {
 	advice := trees.AdviseAccepting(c, all)
-	if slices.ContainsFunc(all, func(c wire.Canary) bool { return c.Failing }) {
+	if slices.ContainsFunc(all, func(c wire.Canary) bool { return c.Failing && !c.Restored }) {
 		advice += "\nTo give one write to all, such as a kill switch, add --now to put, delete or rollback"
 	}
 	return advice
@@ -76,8 +76,7 @@ func adviseWaiting(c *cli.Caller, all []wire.Canary) string {
 // explainCanary says why a status fails in which no running consumer refuses its keys.
 func explainCanary(c wire.Canary) string {
 	if c.State == wire.ConsumerLost {
-		return "the canary " + term.Printable(c.Name) + " has ended before it was healthy\n" +
-			"A process that starts after it takes its place, at the earliest after 30 seconds"
+		return "the canary " + term.Printable(c.Name) + " has ended before it was healthy\n" + trees.AfterLostCanary
 	}
 	return "the canary " + term.Printable(c.Name) + " has failed with a write that is still in the store"
 }

@@ -100,14 +100,14 @@ func (w *arrival) awaitTyped(ctx context.Context) {
 	case err != nil:
 		cli.Notef(w.app, "%sStopped waiting. The write is stored.\n%s%s\n", term.Mark(ctx.Err() != nil, "\n"), w.describeLacking(), w.adviseStatus())
 	case w.last.State == wire.WriteRefused:
-		cli.Notef(w.app, "%s\nThe write is stored, but the other consumers keep their values.\n%s\n%s\n",
-			term.Printable(w.last.Summary), AdviseReleased(w.Caller, w.last.Canaries), w.adviseNow())
+		cli.Notef(w.app, "%s\nThe write is stored, but the other consumers keep their values.\n%s%s%s\n", term.Printable(w.last.Summary),
+			term.Mark(w.last.Canaries[0].State == wire.ConsumerLost, AfterLostCanary+"\n"), w.adviseNow(), AdviseReleased(w.Caller, w.last.Canaries))
 	case w.last.State == wire.WriteBlocked:
 		advice := w.adviseStatus()
 		if len(w.last.Canaries) > 0 {
 			advice = AdviseReleased(w.Caller, w.last.Canaries)
 		}
-		cli.Notef(w.app, "The write is stored, but does not reach all consumers.\n%s%s\n%s\n", w.describeLacking(), advice, w.adviseNow())
+		cli.Notef(w.app, "The write is stored, but does not reach all consumers.\n%s%s%s\n", w.describeLacking(), w.adviseNow(), advice)
 	default:
 		cli.Notef(w.app, "%s\n", term.Printable(w.last.Summary))
 	}
@@ -198,12 +198,19 @@ func (w *arrival) adviseStatus() string {
 	return "To see the consumers: " + StatusCommand(w.Caller, folder)
 }
 
-// adviseNow says how to give the write to all. Only a put can be repeated for that.
+// AfterLostCanary warns that a write which has killed its canary is not done yet.
+const AfterLostCanary = "After 30 seconds another instance may try the write, so take a bad one back at once"
+
+// adviseNow returns lines that say how to give the write to all. They must not be the last, which people copy in a
+// hurry. Only a put can be repeated for that, and no write passes a restore.
 func (w *arrival) adviseNow() string {
-	if w.Urgently != "" {
-		return "If the value is right, give it to all at once: " + w.Urgently
+	switch {
+	case slices.ContainsFunc(w.last.Canaries, func(c wire.Canary) bool { return c.Restored }):
+		return "No write reaches the others until the canary passes with the restored keys.\n"
+	case w.Urgently != "":
+		return "If the value is right, give it to all at once: " + w.Urgently + "\n"
 	}
-	advice := "With --now, a write goes to all consumers at once, without a canary."
+	advice := "With --now, a write goes to all consumers at once, without a canary.\n"
 	if w.last.State == wire.WriteRefused {
 		advice = strings.TrimPrefix(AdviseAccepting(w.Caller, w.last.Canaries), "\n") + "\n" + advice
 	}
