@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,6 +20,7 @@ import (
 	"unicode"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
@@ -44,10 +46,11 @@ func TestFleet(t *testing.T) {
 		happen func()
 	}{
 		{"a value is too long for a variable", f.writeLongValue},
-		{"the command does not start with a value", f.writeBadValues},
+		{"the command does not start with a value", f.writeBadValue},
+		{"the same with values that skip the canary", f.writeBadValuesNow},
 		{"a typo in the prefix, and all keys deleted", f.loseKeys},
 		{"leaders killed while five writers work", f.killLeaders},
-		{"the whole cluster away during a rollout", func() { f.startRollout(); f.stopCluster() }},
+		{"the whole cluster away during a rollout", func() { f.startRollout(f.write); f.stopCluster() }},
 		{"the same with a value that never serves", func() { f.startHanging(); f.stopCluster(); f.write("") }},
 		{"the credential refused for a while", f.refuseCredential},
 		{"a replica killed during its turn", f.killReplica},
@@ -71,17 +74,32 @@ func TestFleet(t *testing.T) {
 // writeLongValue expects that nothing restarts.
 func (f *fleet) writeLongValue() {
 	starts := len(f.starts())
-	f.write("long", client.PutOp("fleet/long", bytes.Repeat([]byte("x"), 200_000), client.Condition{}))
+	f.writeNow("long", client.PutOp("fleet/long", bytes.Repeat([]byte("x"), 200_000), client.Condition{}))
 	f.awaitLogged("fleet/long is too long for a variable", *replicas)
 	f.checkStarts(starts)
 	f.write("", client.DeleteOp("fleet/long", client.Condition{}))
 }
 
-// writeBadValues writes two values with which the command fails. One replica may try each.
-func (f *fleet) writeBadValues() {
+// writeBadValue writes a value with which the command fails. Only the canary may try it.
+func (f *fleet) writeBadValue() {
+	starts := len(f.starts())
+	f.write("bad")
+	harness.Await(f.t, "the canary went back", func() bool { return len(f.starts()) >= starts+2 })
+	harness.Await(f.t, "all others wait for the failed canary", func() bool {
+		status, err := f.store.RolloutStatus(f.t.Context(), "fleet/")
+		return err == nil && slices.ContainsFunc(status.Canaries, func(c wire.Canary) bool {
+			return c.HasFailed() && c.Waiting == int64(*replicas-1)
+		})
+	})
+	f.checkStarts(starts + 2)
+	f.write("")
+}
+
+// writeBadValuesNow gives all replicas two values with which the command fails. One replica may try each.
+func (f *fleet) writeBadValuesNow() {
 	starts := len(f.starts())
 	for try := range 2 {
-		f.write("bad")
+		f.writeNow("bad")
 		harness.Await(f.t, "a replica went back", func() bool { return len(f.starts()) >= starts+2*(try+1) })
 		f.awaitLogged("new values wait for their turn", *replicas-1)
 	}
@@ -100,7 +118,7 @@ func (f *fleet) loseKeys() {
 	starts := len(f.starts())
 	f.transact(func() []client.Op {
 		return []client.Op{client.DeleteOp("fleet/first", client.Condition{}), client.DeleteOp("fleet/nested/second", client.Condition{})}
-	})
+	}, client.Now())
 	f.awaitLogged(`no keys begin with "fleet/"`, *replicas)
 	f.checkStarts(starts)
 	f.write("")
@@ -109,7 +127,7 @@ func (f *fleet) loseKeys() {
 // killLeaders kills a leader while a replica has its turn, and then one after the other. Between two
 // of them there are at least 20 writes.
 func (f *fleet) killLeaders() {
-	f.startRollout()
+	f.startRollout(f.write)
 	working, stop := context.WithTimeout(f.t.Context(), *outage)
 	defer stop()
 	var writers sync.WaitGroup
@@ -155,9 +173,10 @@ func (f *fleet) refuseCredential() {
 	f.refuse(false)
 }
 
-// killReplica kills the replica that has its turn, and starts it again, as a service manager does.
+// killReplica kills the replica that has its turn, and starts it again, as a service manager does. The write
+// is urgent, so that the others wait for that turn, and not for the place of a killed canary.
 func (f *fleet) killReplica() {
-	first := f.processes[f.startRollout()]
+	first := f.processes[f.startRollout(f.writeNow)]
 	first.Kill()
 	f.holdChecks(false)
 	if err := first.Start(); err != nil {
@@ -167,9 +186,9 @@ func (f *fleet) killReplica() {
 
 // startRollout writes a good configuration, and returns the replica that tries it first. Its check
 // does not succeed before holdChecks(false).
-func (f *fleet) startRollout() (first int) {
+func (f *fleet) startRollout(write func(kind string, more ...client.Op)) (first int) {
 	f.holdChecks(true)
-	f.write("")
+	write("")
 	harness.Await(f.t, "a replica tries the new configuration", func() bool {
 		first = f.findUpToDate()
 		return first >= 0

@@ -120,7 +120,16 @@ func (f *fleet) refuse(refusing bool) {
 // write writes the next configuration, and makes more changes in the same transaction. The service
 // works with it if kind is empty.
 func (f *fleet) write(kind string, more ...client.Op) {
-	f.transact(func() []client.Op {
+	f.transact(f.nextConfiguration(kind, more))
+}
+
+// writeNow is like write, but skips the canary. So only their turns keep the replicas from restarting together.
+func (f *fleet) writeNow(kind string, more ...client.Op) {
+	f.transact(f.nextConfiguration(kind, more), client.Now())
+}
+
+func (f *fleet) nextConfiguration(kind string, more []client.Op) func() []client.Op {
+	return func() []client.Op {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.written++
@@ -132,17 +141,17 @@ func (f *fleet) write(kind string, more ...client.Op) {
 			client.PutOp("fleet/first", []byte(configuration), client.Condition{}),
 			client.PutOp("fleet/nested/second", []byte(configuration), client.Condition{}),
 		}, more...)
-	})
+	}
 }
 
 // transact takes the lock of the prefix, and makes the changes that decide returns.
-func (f *fleet) transact(decide func() []client.Op) {
+func (f *fleet) transact(decide func() []client.Op, options ...client.WriteOption) {
 	lease, err := f.store.Lock(f.t.Context(), "fleet/", client.LockOptions{Wait: harness.Patience})
 	if err != nil {
 		f.t.Error(err)
 		return
 	}
-	if _, err := f.store.Txn(lease.Context(), "fleet/", decide(), lease.Fence()); err != nil {
+	if _, err := f.store.Txn(lease.Context(), "fleet/", decide(), append(options, lease.Fence())...); err != nil {
 		f.t.Error(err)
 	}
 	if err := lease.Release(f.t.Context()); err != nil {
