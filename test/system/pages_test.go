@@ -27,7 +27,7 @@ var (
 	varying = regexp.MustCompile(`[0-9a-f-]{32,}|\d{4}-\d\d-\d\d|\S+:\d\d+\S*|(?m:^\d+  )|\bn\d\b`)
 	// notices matches the lines that depend on timing: about a killed process, a stopped job or a long wait.
 	notices = regexp.MustCompile(`(bash|environment): .* Killed .*|fencekv: lock \S+ is not renewed .*|` +
-		`fencekv: waiting for the (lock|cluster) .*|(?m:^(rolling out|rolling back|baking|stage \d+ of \d+ \(\S+\)|opening the last stage): .*)`)
+		`fencekv: waiting for the (lock|cluster) .*|(?m:^(rolling out|rolling back|baking|stage \d+ of \d+ \(\S+\)( on .+)?|opening the last stage): .*)`)
 )
 
 // followPage runs setup and the sh blocks of a page in one shell. A command must fail if and only if it
