@@ -268,11 +268,11 @@ var bugs = []bug{
 		file: "configuration/rollouts/shortcut.go", old: "c.failing || !sc.awaitsCure(c)", new: "c.failing",
 	},
 	{
-		what: "canaries: the time to begin counts from the write, so several instances follow a lost canary",
-		file: "configuration/canaries/decide.go", old: "freeSinceMs = max(freeSinceMs, endMs)", new: "continue",
+		what: "canaries: a place passes to running instances without a limit, so a deadly value kills all",
+		file: "configuration/canaries/places.go", old: "if n.Replaced {", new: "if false {",
 	},
 	{
-		what: "canaries: those who are held back from a correction get the bad value before it",
-		file: "configuration/canaries/verdict.go", old: "if c == nil || c.isForeign(s, r.Revision) {", new: "if c == nil || len(c.staged) > 0 || c.isForeign(s, r.Revision) {",
+		what: "canaries: a pass releases shelved writes, so a correction in stages brings the bad value to all",
+		file: "configuration/canaries/rules.go", old: "n.released.union(passed.without(n.shelved))", new: "n.released.union(passed)",
 	},
 }
