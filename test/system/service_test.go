@@ -39,7 +39,8 @@ type fleet struct {
 	mu        sync.Mutex // guards the fields below
 	serving   []string   // the configuration with which each replica serves; empty if it does not
 	fewest    int        // replicas that served at the same time since the case began
-	held      bool       // no health check succeeds
+	held      bool       // no health check succeeds, except with heldAfter
+	heldAfter string     // the last good configuration before that
 	refusing  bool       // the proxies refuse all credentials
 	written   int        // configurations
 	good      string     // the last one that works
@@ -244,11 +245,12 @@ func (f *fleet) findUpToDate() int {
 	return -1
 }
 
-// holdChecks keeps all health checks waiting, or lets them finish.
+// holdChecks keeps the health checks of later configurations waiting, or lets them finish. A replica may still be
+// in its check of the last one, and would otherwise keep its turn.
 func (f *fleet) holdChecks(held bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.held = held
+	f.held, f.heldAfter = held, f.good
 }
 
 // answerCheck answers the health check of a replica, GET /REPLICA/CONFIGURATION, as soon as the
@@ -259,7 +261,8 @@ func (f *fleet) answerCheck(_ http.ResponseWriter, r *http.Request) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		i, err := strconv.Atoi(replica)
-		return err == nil && !f.held && f.serving[i] == configuration
+		isHeld := f.held && configuration != f.heldAfter
+		return err == nil && !isHeld && f.serving[i] == configuration
 	}
 	for !serves() {
 		if r.Context().Err() != nil || f.t.Context().Err() != nil {
