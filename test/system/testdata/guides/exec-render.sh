@@ -35,9 +35,12 @@ fencekv put app/web/limits/rps 200
 both_serve 200
 await "$(span 'fencekv rollout status') | head -n 1" "$(span healthy): 2 of 2"
 
-fencekv put app/web/limits/rps "it's broken"
+# Both commands are one service, so only an urgent write reaches both. put --now would wait for
+# a minute after their refusals.
+curl -sSf -X PUT -H 'Change-Now: true' "$FENCEKV_ADDR/v1/kv/app/web/limits/rps" -d "it's broken"
 await "$(span 'fencekv rollout status')" "$(span refused)"
 await 'cat render.log' 'test failed'
+await 'cat exec.log' 'does not work'
 both_serve 200
 
 # With only the health check, the instance is healthy once its URL responds.

@@ -21,7 +21,7 @@ one_request=$command
 try 'fencekv lock shop/ -- fencekv put shop/checkout true'
 try "$one_request" 22; prints token_required
 next TOKEN=
-next curl; prints "$(span '"now"')"; holds shop/checkout false
+next curl; try 'cat written.json'; prints "$(span '"now"')"; holds shop/checkout false
 next curl; prints '"state":"unwatched"'
 
 next curl; holds jobs/a 1; holds jobs/b 2
