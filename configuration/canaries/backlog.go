@@ -60,9 +60,15 @@ func (x *Index) readBacklog(s *fsm.State, r *record) *backlog {
 	return b
 }
 
+// isConfiguration is false for the records of jobs and canaries. A service that waited for its own record would make
+// the leader write for ever. e may be nil.
+func isConfiguration(e *fsm.Entry) bool {
+	return e != nil && !history.IsJob(e) && !fsm.IsCanaryRecord(e.Key)
+}
+
 // lackedWrites returns the writes of a key after its value in v. e may be nil.
 func lackedWrites(s *fsm.State, e *fsm.Entry, v version) (writes []uint64) {
-	if e == nil || history.IsJob(e) {
+	if !isConfiguration(e) {
 		return nil
 	}
 	value, _ := s.TreeValueAt(e, fsm.MaxNumber)
@@ -202,9 +208,9 @@ func (b *backlog) unreleased(s *fsm.State, v version) []uint64 {
 	return b.beyond(s, b.released, v.without(b.shelved))
 }
 
-// newest returns the values for a canary that tries all writes after a revision.
-func (b *backlog) newest(s *fsm.State, after uint64) version {
-	return b.released.union(between(after, s.Revision()).without(b.shelved), only(b.unfinished...))
+// newest returns the values for a canary that tries some writes, as far as the store has them.
+func (b *backlog) newest(s *fsm.State, writes version) version {
+	return b.released.union(writes.without(between(s.Revision(), fsm.MaxNumber).union(b.shelved)), only(b.unfinished...))
 }
 
 // changesFor returns how to turn the newest keys into those of v. gone has the keys whose values the store lacks.

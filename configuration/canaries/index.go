@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -178,7 +177,7 @@ func (x *Index) changedEntries(s *fsm.State, layers []string, after uint64) iter
 	return func(yield func(*fsm.Entry) bool) {
 		for _, layer := range layers {
 			for _, key := range x.changedKeys(s, layer, after) {
-				if e := s.Entry(key); e != nil && !history.IsJob(e) && !yield(e) {
+				if e := s.Entry(key); isConfiguration(e) && !yield(e) {
 					return
 				}
 			}

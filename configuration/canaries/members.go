@@ -30,6 +30,11 @@ func readMember(s *fsm.State, e *fsm.Entry) (*member, Service, bool) {
 	if !ok || !takesPart(r) || r.Revision == 0 || isForeign(s, r.Revision) {
 		return nil, Service{}, false
 	}
+	// A record shows when its layers were written. The roles of a person who has signed in aren't known here.
+	isClosed := func(layer string) bool { return r.Value.Person == "" && !rollouts.MayFollow(s, r.Value.Author, layer) }
+	if slices.ContainsFunc(r.Prefixes, isClosed) {
+		return nil, Service{}, false
+	}
 	service := newService(r.Value.Sender(), r.Prefixes)
 	id, isAtHome := strings.CutPrefix(e.Key, service.reports())
 	m := &member{

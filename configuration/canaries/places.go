@@ -5,40 +5,43 @@ import (
 	"slices"
 
 	"github.com/fencekv/fencekv/configuration/history"
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // This file has the rules by which a canary gets, keeps and loses its place.
 
-// valuesFor returns what the first or the second canary would get now. It returns nil if that breaks a schema.
+// valuesFor returns what the first or the second canary would get now.
 func (n *round) valuesFor(place int) version {
 	if place == 0 || n.Trials[0].Failure == nil {
-		return n.newest(n.s, 0)
+		return n.newest(n.s, everything)
 	}
-	if v := n.newest(n.s, n.Trials[0].Failure.UpTo).without(n.repeats(&n.Trials[0])); n.keepsSchemas(n.s, n.released, v) {
+	first := &n.Trials[0]
+	v := n.newest(n.s, between(first.Failure.UpTo, fsm.MaxNumber).without(n.repeats(n.s, first)))
+	if n.keepsSchemas(n.s, n.released, v) {
 		return v
 	}
-	return nil
+	return n.released.union(n.thatFit(n.s, n.released, n.unreleased(n.s, v)))
 }
 
 // repeats returns the later writes of a failed value, as a job makes them that keeps a key in sync. It knows none if
 // several keys have failed together, because writing one of those again is the way to free it.
-func (n *round) repeats(t *trial) version {
-	failed := slices.DeleteFunc(slices.Clone(n.keys), func(k backlogKey) bool {
-		lacking := k.after(n.released)
+func (b *backlog) repeats(s *fsm.State, t *trial) version {
+	failed := slices.DeleteFunc(slices.Clone(b.keys), func(k backlogKey) bool {
+		lacking := k.after(b.released)
 		if len(lacking) == 0 || !t.Failure.suspects(k.key) {
 			return true
 		}
-		_, isKnown := n.released.valueOf(n.s, n.s.Entry(k.key))
+		_, isKnown := b.released.valueOf(s, s.Entry(k.key))
 		return isKnown && lacking[len(lacking)-1] > t.Failure.UpTo
 	})
 	if len(failed) != 1 {
 		return nil
 	}
-	e, lacking := n.s.Entry(failed[0].key), failed[0].after(n.released)
-	bad, _ := n.s.TreeValueAt(e, max(t.Failure.UpTo, lacking[len(lacking)-1])) // or the oldest that is left
+	e, lacking := s.Entry(failed[0].key), failed[0].after(b.released)
+	bad, _ := s.TreeValueAt(e, max(t.Failure.UpTo, lacking[len(lacking)-1])) // or the oldest that is left
 	return only(slices.DeleteFunc(slices.Clone(lacking), func(write uint64) bool {
-		value, _ := n.s.TreeValueAt(e, write)
+		value, _ := s.TreeValueAt(e, write)
 		return !history.IsSameValue(value, bad)
 	})...)
 }
@@ -172,6 +175,10 @@ func (n *round) fillPlace(place int, last *member) {
 		isReported := false
 		if last != nil {
 			hasBegun := slices.ContainsFunc(n.unreleased(n.s, t.Values), last.has)
+			if last.isOrderly && !hasBegun && t.Failure == nil { // it has tried nothing
+				t.Values = nil
+				return
+			}
 			t.Departure.LastReport, t.Departure.IsSuspect, isReported = last.written, hasBegun && !last.isOrderly, hasBegun && last.fails()
 		}
 		if isReported || t.Departure.IsSuspect {
@@ -221,7 +228,7 @@ func (n *round) beginTrials() {
 	if len(n.Trials) == 1 {
 		n.beginSecond(nil)
 	}
-	values := n.newest(n.s, 0)
+	values := n.newest(n.s, everything)
 	if len(n.Trials) > 0 || len(n.unreleased(n.s, values)) == 0 {
 		return
 	}

@@ -71,8 +71,9 @@ func (x *Index) inheritFailures(s *fsm.State, service Service, r *record, now ti
 			continue
 		}
 		b := x.readBacklog(s, sibling)
+		mayWork := b.later(s).union(releasedSince(s, service, e.CreateRevision))
 		for _, k := range b.keys {
-			writes := slices.DeleteFunc(slices.Clone(k.after(b.released)), func(write uint64) bool { return write > sibling.failedUpTo() })
+			writes := slices.DeleteFunc(slices.Clone(k.after(b.released)), mayWork.has)
 			if len(writes) > 0 && slices.Contains(r.Layers, k.layer) {
 				failed, keys = append(failed, writes...), append(keys, k.key)
 			}
@@ -86,6 +87,31 @@ func (x *Index) inheritFailures(s *fsm.State, service Service, r *record, now ti
 		Failure: &failure{UpTo: slices.Max(failed), AtMs: now.UnixMilli(), Keys: marksOf(keys), IsReported: true},
 	}}
 	r.Released = r.Released.without(only(failed...))
+}
+
+// releasedSince returns the writes that the siblings of a service have released, if their records began after a
+// revision. A release that was given up keeps its failure, and must not pass that on to all later ones.
+func releasedSince(s *fsm.State, service Service, revision uint64) (released version) {
+	for e := range s.ScanEntries(service.siblings(), "") {
+		if e.CreateRevision <= revision {
+			continue
+		}
+		if r := readRecord(s, e); r != nil && r.Sender == service.sender {
+			released = released.union(r.Released)
+		}
+	}
+	return released
+}
+
+// later returns the writes after the failed ones, without those that repeat a failed value.
+func (b *backlog) later(s *fsm.State) version {
+	v := between(b.failedUpTo(), fsm.MaxNumber)
+	for i := range b.Trials {
+		if t := &b.Trials[i]; t.Failure != nil {
+			v = v.without(b.repeats(s, t))
+		}
+	}
+	return v
 }
 
 // failedUpTo returns the newest revision that may be a failed write, or 0.
@@ -134,6 +160,7 @@ func (x *Index) advance(s *fsm.State, r *record, members []*member, c clock) {
 		n.release(func(m *member) bool { return m.canTry() && (m.HasCheck || !hasCheck) })
 	}
 	n.endTrials()
+	r.Replaced = r.Replaced && len(r.Trials) > 0
 	wasDown := r.Down
 	if n.noteHealth(); r.Down && !wasDown {
 		n.backlog = x.readBacklog(s, r)
@@ -145,7 +172,6 @@ func (x *Index) advance(s *fsm.State, r *record, members []*member, c clock) {
 	}
 	r.Trials = slices.DeleteFunc(r.Trials, func(t trial) bool { return t.Values == nil })
 	n.beginTrials()
-	r.Replaced = r.Replaced && len(r.Trials) > 0
 }
 
 // release adds all that anybody has passed with, and all that needs no canary.

@@ -263,7 +263,7 @@ func (l *lister) addKeys(c *canary, n *round, t *trial) {
 // mayBeCorrected reports whether a failed key has another value by now, with which nobody has failed yet.
 func (n *round) mayBeCorrected(t *trial, k triedKey) bool {
 	newest := k.writes[0]
-	if t.Failure == nil || k.isGone || newest <= n.failedUpTo() || n.repeats(t).has(newest) {
+	if t.Failure == nil || k.isGone || newest <= n.failedUpTo() || n.repeats(n.s, t).has(newest) {
 		return false
 	}
 	return !slices.ContainsFunc(n.members, func(m *member) bool {

@@ -145,7 +145,7 @@ func (h *holds) valuesWhileIdle(s *fsm.State) version {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.forIdle == nil {
-		if h.forIdle = h.newest(s, h.failedUpTo()); !h.keepsSchemas(s, h.released, h.forIdle) {
+		if h.forIdle = h.newest(s, h.later(s)); !h.keepsSchemas(s, h.released, h.forIdle) {
 			h.forIdle = h.released
 		}
 	}
@@ -231,10 +231,10 @@ func (h *holds) makeHold(s *fsm.State, v version, staged []uint64, isPinned bool
 		hold.ids[layer] = idOf(hold.keys, layer, staged)
 	}
 	hold.staged = slices.DeleteFunc(slices.Clone(staged), func(change uint64) bool { return !slices.Contains(hold.Held, change) })
-	if n := len(hold.Held); n > maxHeld {
-		oldest := slices.DeleteFunc(slices.Clone(hold.Held), func(write uint64) bool { return slices.Contains(staged, write) })
-		some := slices.Concat(hold.staged, oldest[:maxHeld/2], oldest[len(oldest)-maxHeld/2:])
-		hold.Held = sortedSet(slices.Delete(some, maxHeld/2, maxHeld/2+len(hold.staged)))
+	if len(hold.Held) > maxHeld {
+		kept := hold.staged[:min(len(hold.staged), maxHeld/4)] // a rollout must see who lacks its change
+		others := slices.DeleteFunc(hold.Held, func(write uint64) bool { return slices.Contains(kept, write) })
+		hold.Held = sortedSet(slices.Concat(kept, others[:maxHeld/2-len(kept)], others[len(others)-maxHeld/2:]))
 	}
 	return hold
 }
