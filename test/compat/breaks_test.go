@@ -21,6 +21,18 @@ type intendedBreak struct {
 	tests     []string // the same for single tests in Go
 }
 
+const (
+	fleetTest   = "test/system/fleet_test.go"
+	retryTest   = "client/test/liveconfig_retry_test.go"
+	serviceTest = "test/system/service_test.go"
+	javaTests   = "clients/java/src/test/java/io/fencekv/"
+
+	// urgentBadWrite has the words of today's script, so that this slow guide doesn't run twice.
+	urgentBadWrite = `# Both commands are one service, so only an urgent write reaches both. put --now would wait for
+# a minute after their refusals.
+curl -sSf -X PUT -H 'Change-Now: true' "$FENCEKV_ADDR/v1/kv/app/web/limits/rps" -d "it's broken"`
+)
+
 // breaks is the one list of intended breaks. Each release begins with an empty one.
 var breaks = []intendedBreak{
 	{
@@ -52,6 +64,52 @@ var breaks = []intendedBreak{
 		},
 	},
 	{
+		changelog: "Compared Go's `wire.Canary` with `==`",
+		names:     []string{"go ./httpapi/wire.Canary: old is comparable, new is not"},
+	},
+	{
+		changelog: "Wrote a key that consumers without a health check follow",
+		edits: []edit{
+			{"docs/how-to/bad-change.md", "0 of 2 consumers healthy, …", "0 of 2 consumers healthy with the new values, …"},
+			{"docs/how-to/bad-change.md", "invalid value …\n", "invalid value …\n…\n"},
+			// The release's client can't skip the canary, so only one replica sees a bad value.
+			{fleetTest, `variable", *replicas)`, `variable", 1)`},
+			{fleetTest, "\"fleet/\"`, *replicas)", "\"fleet/\"`, 1)"},
+			{fleetTest, `f.awaitLogged("new values wait for their turn", *replicas-1)`, ""},
+			// Only the canary's check is held. Another replica doesn't get the write that would end its earlier one.
+			{serviceTest, "\tgoodSince time.Time", "heldAfter string; goodSince time.Time"},
+			{serviceTest, "f.held = held", "f.held, f.heldAfter = held, f.good"},
+			{serviceTest, "&& !f.held &&", "&& !(f.held && configuration != f.heldAfter) &&"},
+			{"test/system/testdata/guides/exec-render.sh", `fencekv put app/web/limits/rps "it's broken"`, urgentBadWrite},
+			{"test/system/testdata/guides/exec-render.sh", "'test failed'\n", "'test failed'\nawait 'cat exec.log' 'does not work'\n"},
+			{"test/clients/javascript/counted.js", `second = await direct.put("app/n", "2")`, `second = await direct.put("app/n", "2", { now: true })`},
+		},
+	},
+	{
+		changelog: "Wrote again while a canary was failing",
+		edits:     []edit{{fleetTest, "for try := range 2 {", "for try := range 1 {"}, {fleetTest, "starts + 4", "starts + 2"}},
+	},
+	{
+		changelog: "Wrote a key, and then called Java's `refresh`",
+		edits: []edit{
+			{javaTests + "ConfigTest.java", `other.put(key, "" + k)`, `other.put(key, "" + k, WriteOption.now())`},
+			{javaTests + "ConfigTest.java", `other.put(key, "20")`, `other.put(key, "20", WriteOption.now())`},
+			{javaTests + "ConfigTest.java", "checked.get());\n    other.put(key, \"2\"", "checked.get());\n    other.put(key, \"2\", WriteOption.now()"},
+			{javaTests + "RefreshTest.java", `"" + next)`, `"" + next, WriteOption.now())`},
+			{javaTests + "RefreshTest.java", `"3")`, `"3", WriteOption.now())`},
+			{"clients/python/tests/test_config.py", "\"2\")\n                        print(", "\"2\", now=True)\n                        print("},
+		},
+	},
+	{
+		changelog: "Wrote again while a canary was still trying or retrying a value",
+		edits: []edit{
+			// A service has no canary before its first healthy report.
+			{retryTest, "setMode(t, c, \"bad\")\n\t\tbad :=", "time.Sleep(time.Second); setMode(t, c, \"bad\"); bad :="},
+			{retryTest, "if got := checkState(t, c, wire.ConsumerRefused).Failed", "if got := checkState(t, c, wire.ConsumerTrying).Failed"},
+			{retryTest, `setMode(t, c, "corrected")`, `time.Sleep(25 * time.Second); setMode(t, c, "corrected"); time.Sleep(time.Second)`},
+		},
+	},
+	{
 		changelog: "Still had `FENCEKV_COMPAT` set",
 		names:     []string{"variable FENCEKV_COMPAT"},
 	},
@@ -62,6 +120,8 @@ var breaks = []intendedBreak{
 var privateEdits = []edit{
 	// Python needs no such import any more. If this helper differed from today's, all tests would run twice.
 	{"clients/python/tests/clocks.py", "from __future__ import annotations\n\n", ""},
+	// The release also prints this line, but only on a slow machine.
+	{"test/system/pages_test.go", `\(\S+\)|opening`, `\(\S+\)( on .+)?|opening`},
 	// Programs must accept the fields and values that a release adds. Its own tests don't.
 	{"test/kit/apicheck/check.go", "if Exempt(r.Method) {", "if true {"},
 	{"test/kit/harness/client.go", "d.DisallowUnknownFields()", ""},
