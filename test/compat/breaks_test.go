@@ -110,6 +110,13 @@ var breaks = []intendedBreak{
 		},
 	},
 	{
+		changelog: "Expected a response or a report to have exactly the revision of your write",
+		edits: []edit{{
+			"clients/python/tests/test_traffic.py",
+			`revision in [e.json()["running"] for`, `True in [e.json()["running"] >= revision for`,
+		}},
+	},
+	{
 		changelog: "Still had `FENCEKV_COMPAT` set",
 		names:     []string{"variable FENCEKV_COMPAT"},
 	},

@@ -85,8 +85,10 @@ class Traffic(Story):
 
         def await_report(revision: int) -> None:
             reports = f"rollouts/{layer}@consumers/"
-            wait_for(
-                lambda: revision in [e.json()["running"] for e in self.other.tree(reports).values()]
+            wait_for(  # the record of a canary can follow the write
+                lambda: any(
+                    e.json()["running"] >= revision for e in self.other.tree(reports).values()
+                )
             )
 
         first = self.other.put(layer + "n", "1")
