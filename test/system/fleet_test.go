@@ -33,6 +33,7 @@ var (
 // what goes wrong with configurations. If this fails, a mistake or an outage takes down more than
 // one replica at a time, some replicas keep an old configuration, or see half a transaction.
 func TestFleet(t *testing.T) {
+	t.Parallel()
 	f := startFleet(t)
 	var table bytes.Buffer
 	columns := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
@@ -51,7 +52,7 @@ func TestFleet(t *testing.T) {
 		{"a typo in the prefix, and all keys deleted", f.loseKeys},
 		{"leaders killed while five writers work", f.killLeaders},
 		{"the whole cluster away during a rollout", func() { f.startRollout(f.write); f.stopCluster() }},
-		{"the same with a value that never serves", func() { f.startHanging(); f.stopCluster(); f.write("") }},
+		{"the same with a value that never serves", func() { f.startHanging(); f.stopCluster(); f.writeNow("") }},
 		{"the credential refused for a while", f.refuseCredential},
 		{"a replica killed during its turn", f.killReplica},
 	} {
@@ -196,11 +197,11 @@ func (f *fleet) startRollout(write func(kind string, more ...client.Op)) (first 
 	return first
 }
 
-// startHanging writes a configuration with which the command runs but never serves, and waits until
-// a replica tries it.
+// startHanging gives all replicas a configuration with which the command runs but never serves, and
+// waits until one tries it.
 func (f *fleet) startHanging() {
 	starts := len(f.starts())
-	f.write("hanging")
+	f.writeNow("hanging")
 	harness.Await(f.t, "a replica tries the new configuration", func() bool { return len(f.starts()) > starts })
 }
 

@@ -49,7 +49,6 @@ type fleet struct {
 
 // startFleet starts a cluster and the replicas, and waits until all of them serve.
 func startFleet(t *testing.T) *fleet {
-	t.Setenv("GORACE", "atexit_sleep_ms=10") // the default is a second for every command that fails
 	f := &fleet{t: t, cluster: harness.Start(t, 3), dir: t.TempDir()}
 	f.store = dial(t, endpoints(f.cluster)...)
 	for _, n := range f.cluster.Nodes {
@@ -68,9 +67,10 @@ func startFleet(t *testing.T) *fleet {
 	for i, address := range addresses {
 		name := filepath.Join(f.dir, fmt.Sprint(i))
 		p := &local.Process{
-			Name: fmt.Sprint("replica ", i), Binary: os.Getenv(harness.BinaryVariable), Log: name + ".log",
+			Name: fmt.Sprint("replica ", i), Binary: "env", Log: name + ".log",
 			Args: []string{
-				"exec", "--addr", strings.Join(f.endpoints, ","), "--watch", "--prefix", "fleet/", "--wait", "50ms:1s",
+				"GORACE=atexit_sleep_ms=10", // the default is a second for every command that fails
+				os.Getenv(harness.BinaryVariable), "exec", "--addr", strings.Join(f.endpoints, ","), "--watch", "--prefix", "fleet/", "--wait", "50ms:1s",
 				"--cache", name + ".cache", "--check", fmt.Sprintf("curl -sf %s/%d/$FIRST", health.URL, i), "--check-timeout", "1h",
 				"--", os.Args[0], serviceArgument, address, filepath.Join(f.dir, "starts"),
 			},
