@@ -136,7 +136,7 @@ class ShortageTest extends Story {
     var config = starved.config(ConfigOptions.of(prefix), document -> document.toMap().size());
     config.subscribe(heard::set);
     config.subscribe(this::failFor2);
-    other.put(key + 2, "2");
+    other.put(key + 2, "2", WriteOption.now()); // or only the canary would get it
     Remote.await(() -> other.list("rollouts/" + prefix + "@consumers/").entries().values().stream()
         .filter(report -> report.text().contains("threw java.lang.OutOfMemoryError")).count() == 2);
     assertEquals(List.of(1, 1, 1), List.of(consumer.get(), config.get(), heard.get()));
