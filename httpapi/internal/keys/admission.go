@@ -100,7 +100,7 @@ func (a *admission) obey(state *fsm.State, q *admissionQuery, v canaries.Verdict
 		return nil
 	}
 	if v.Watch != "" {
-		a.Records = append(a.Records, v.Watch, q.consumer)
+		a.Records = append(a.Records, v.Watch)
 	}
 	// A consumer that asks again may have read the same keys at a later revision, and would drop an older response.
 	report := state.Entry(q.consumer)

@@ -2,7 +2,6 @@ package keys
 
 import (
 	"cmp"
-	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -144,9 +143,9 @@ func (s *Configs) verdictOf(c *call.Call, state *fsm.State, q *configQuery) cana
 func (s *Configs) viewOf(c *call.Call, state *fsm.State, q *configQuery) (*configView, error) {
 	v := &configView{state: state, verdict: s.verdictOf(c, state, q), held: []uint64{}, watched: slices.Clone(q.layers)}
 	if v.verdict.Watch != "" {
-		v.watched = append(v.watched, v.verdict.Watch, q.consumer)
+		v.watched = append(v.watched, v.verdict.Watch)
 	}
-	ctx, hold := c.Context(), v.verdict.Hold
+	hold := v.verdict.Hold
 	if err := hold.Gone(); err != nil {
 		if len(q.known.listed) == 0 {
 			return nil, err
@@ -159,14 +158,14 @@ func (s *Configs) viewOf(c *call.Call, state *fsm.State, q *configQuery) (*confi
 	var stored []storedKeys
 	for _, prefix := range q.layers {
 		standing := rollouts.StandingOf(state, prefix, q.consumer)
-		layer, err := s.layers.summary(ctx, state, prefix, q.consumer, standing.Excluded, hold)
+		layer, err := s.layers.summary(state, prefix, q.consumer, standing.Excluded, hold)
 		if err != nil {
 			return nil, err
 		}
 		contents = fmt.Appendf(contents, "%q%x", prefix, layer.contents)
 		if q.consumer != "" {
 			stored = append(stored, layer.stored)
-			v.canary = v.canary || len(standing.DependsOn) > 0 && s.isAhead(ctx, state, prefix, q.consumer, standing)
+			v.canary = v.canary || len(standing.DependsOn) > 0 && s.isAhead(state, prefix, q.consumer, standing)
 		}
 		v.inRollout, v.newestPart = v.inRollout || standing.IsInRollout, max(v.newestPart, layer.newestPart)
 		v.held = append(v.held, layer.held...)
@@ -192,9 +191,9 @@ func (s *Configs) viewOf(c *call.Call, state *fsm.State, q *configQuery) (*confi
 }
 
 // isAhead reports whether stages give a consumer another layer than a caller without a report.
-func (s *Configs) isAhead(ctx context.Context, state *fsm.State, prefix, consumer string, standing rollouts.Standing) bool {
-	own, ownErr := s.layers.summary(ctx, state, prefix, consumer, standing.Excluded, nil)
-	others, err := s.layers.summary(ctx, state, prefix, "", rollouts.StandingOf(state, prefix, "").Excluded, nil)
+func (s *Configs) isAhead(state *fsm.State, prefix, consumer string, standing rollouts.Standing) bool {
+	own, ownErr := s.layers.summary(state, prefix, consumer, standing.Excluded, nil)
+	others, err := s.layers.summary(state, prefix, "", rollouts.StandingOf(state, prefix, "").Excluded, nil)
 	return cmp.Or(ownErr, err) != nil || others.contents != own.contents
 }
 

@@ -1,8 +1,8 @@
 package keys
 
 import (
-	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -20,7 +20,7 @@ const (
 
 // changeSource is the part of a node that knows its recent changes.
 type changeSource interface {
-	Watch(ctx context.Context, prefix string, after uint64) (*watch.Watcher, error)
+	Recent(after, upTo uint64) ([]*watch.Event, bool)
 }
 
 // layerCache lets the consumers of a layer share one walk over its keys, see BenchmarkConfigFleet. Their reports
@@ -51,13 +51,13 @@ func newLayerCache(changes changeSource) *layerCache {
 }
 
 // summary returns the result of summarizeLayer. excluded is that of the consumer's rollouts.Standing.
-func (c *layerCache) summary(ctx context.Context, state *fsm.State, prefix, consumer string, excluded []string, hold *canaries.Hold) (layerSummary, error) {
+func (c *layerCache) summary(state *fsm.State, prefix, consumer string, excluded []string, hold *canaries.Hold) (layerSummary, error) {
 	id := layerID{prefix: prefix, excluded: fmt.Sprintf("%q", excluded), hold: hold.ID(prefix), epoch: state.Epoch(), erased: state.ErasedIndex()}
 	l := c.entry(id)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	revision := state.Revision()
-	if l.from != 0 && l.from <= revision && (revision <= l.to || c.isUnchanged(ctx, prefix, l.to, revision)) {
+	if l.from != 0 && l.from <= revision && (revision <= l.to || c.isUnchanged(prefix, l.to, revision)) {
 		l.to = max(l.to, revision)
 		return l.summary, nil
 	}
@@ -88,15 +88,11 @@ func (c *layerCache) entry(id layerID) *cachedLayer {
 }
 
 // isUnchanged reports whether it is certain that no key under prefix has changed between two revisions.
-func (c *layerCache) isUnchanged(ctx context.Context, prefix string, after, upTo uint64) bool {
+func (c *layerCache) isUnchanged(prefix string, after, upTo uint64) bool {
 	if upTo-after > maxCheckedRevisions {
 		return false
 	}
-	watcher, err := c.changes.Watch(ctx, prefix, after)
-	if err != nil {
-		return false
-	}
-	defer watcher.Close()
-	events, known, err := watcher.NewEvents()
-	return err == nil && known >= upTo && (len(events) == 0 || events[0].Revision > upTo)
+	events, known := c.changes.Recent(after, upTo)
+	isInside := func(change fsm.Change) bool { return strings.HasPrefix(change.Key, prefix) }
+	return known && !slices.ContainsFunc(events, func(e *watch.Event) bool { return slices.ContainsFunc(e.Changes, isInside) })
 }

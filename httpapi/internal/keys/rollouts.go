@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fencekv/fencekv/cluster/watch"
 	"github.com/fencekv/fencekv/configuration/canaries"
 	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/fsm"
@@ -90,8 +91,12 @@ func (h *Handlers) CompleteQuery(ctx context.Context, state *fsm.State, who fsm.
 // maxIndexedRevisions is how many events a node keeps. To find older ones costs more than a walk over the reports.
 const maxIndexedRevisions = 16_384
 
+type watchSource interface {
+	Watch(ctx context.Context, prefix string, after uint64) (*watch.Watcher, error)
+}
+
 // writtenReports finds the new reports in the recent changes of a node.
-func writtenReports(ctx context.Context, changes changeSource) rollouts.Written {
+func writtenReports(ctx context.Context, changes watchSource) rollouts.Written {
 	return func(after, upTo uint64) (keys []string, known bool) {
 		if upTo == after {
 			return nil, true

@@ -34,6 +34,7 @@ type Watches struct {
 	Node interface {
 		Watch(ctx context.Context, prefix string, after uint64) (*watch.Watcher, error)
 		WatchListed(ctx context.Context, prefix string, after uint64) (*watch.Watcher, error)
+		Recent(after, upTo uint64) ([]*watch.Event, bool)
 		Read(ctx context.Context) (*fsm.State, error)
 		Access() *fsm.Access
 		Age() time.Duration
