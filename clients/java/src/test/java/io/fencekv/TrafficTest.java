@@ -40,7 +40,7 @@ class TrafficTest extends Story {
     try (Fencekv instance = builder.build(platform)) {
       instance.config(ConfigOptions.of(prefix), ConfigDocument::toMap);
       awaitReport(first);
-      awaitReport(other.put(key, "2").revision());
+      awaitReport(other.put(key, "2", WriteOption.now()).revision()); // a probation needs the clock
       assertEquals(Set.of(own), Set.copyOf(platform.dials));
       assertTrue(platform.dials.size() <= 2, platform.dials.toString());
     }
