@@ -252,7 +252,7 @@ func (l *lister) addKeys(c *canary, n *round, t *trial) {
 	if slices.ContainsFunc(c.tried, func(k triedKey) bool { return n.mayBeCorrected(t, k) }) {
 		c.NoUndo = cmp.Or(c.NoUndo, whyRewritten)
 	}
-	if c.Restored {
+	if c.Restored && len(c.tried) == 0 { // otherwise a write since the restore may be to blame
 		c.NoUndo = whyRestored
 	}
 	if prefix := folderOf(layer); l.mayRead(prefix) {

@@ -13,17 +13,23 @@ func (c *Cause) IsAbout(canary Canary) bool {
 	return c.First.Name == canary.Name || slices.ContainsFunc(c.Suspects, isTried)
 }
 
-// UndoOf returns the rollbacks of some canaries, each once. It returns nil unless every canary has one.
+// UndoOf returns the rollbacks of some canaries, without those that another one includes. It returns nil unless every
+// canary has one.
 func UndoOf(canaries ...Canary) (all []Undo) {
 	for _, c := range canaries {
 		if len(c.Undo) == 0 {
 			return nil
 		}
 		for _, u := range c.Undo {
-			if !slices.ContainsFunc(all, func(known Undo) bool { return known.Prefix == u.Prefix && slices.Equal(known.Only, u.Only) }) {
-				all = append(all, u)
+			if !slices.ContainsFunc(all, u.isPartOf) {
+				all = append(slices.DeleteFunc(all, func(known Undo) bool { return known.isPartOf(u) }), u)
 			}
 		}
 	}
 	return all
+}
+
+func (u Undo) isPartOf(other Undo) bool {
+	isLeftOut := func(revision uint64) bool { return !slices.Contains(other.Only, revision) }
+	return u.Prefix == other.Prefix && !slices.ContainsFunc(u.Only, isLeftOut)
 }
