@@ -301,6 +301,11 @@ func checkRestored(t *rapid.T, running, img, after *fsm.State, d fsm.Decision, l
 			delete(values, k.Key)
 		}
 	}
+	for key, past := range values { // a restore leaves out the records of canaries that a cluster has written
+		if h.Level >= fsm.Level8 && fsm.IsCanaryRecord(key) && past[0].NoPast {
+			delete(values, key)
+		}
+	}
 	got := valuesOf(after, func(r uint64) uint64 { return r })
 	if h.Level >= fsm.Level3 {
 		got, values = ordinaryPast(got, h.Settings.History), ordinaryPast(values, h.Settings.History)
