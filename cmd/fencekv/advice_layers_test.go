@@ -79,7 +79,7 @@ func TestOverriddenKeyIsNoSuspect(t *testing.T) {
 		f.put("cfg/defaults/timeout", "bad")
 		f.run("delete "+api.own+"timeout", "", 0, "")
 		f.try(api)
-		f.advisesNone(f.pipeline, api.own, "any of 2 changes")
+		f.advisesNone(f.pipeline, api.own, `(?s)suspect .* of cfg/defaults/.*suspect .* of cfg/prod/api/.*the cause is not known`)
 	})
 }
 

@@ -298,5 +298,8 @@ func (n *round) keysOf(t *trial) (keys []triedKey) {
 			keys = append(keys, triedKey{key: k.key, layer: k.layer, writes: writes, released: old, isGone: !isKnown})
 		}
 	}
+	if t.Failure != nil {
+		return n.withoutOverridden(keys, released)
+	}
 	return keys
 }

@@ -196,3 +196,31 @@ func (k triedKey) releasedVersion() uint64 {
 	}
 	return k.released.Version
 }
+
+// withoutOverridden leaves out the writes that can't have made a canary fail, because a later layer overrides all of
+// their keys, before and after. Their undo would only hurt the other services. If no other write is left, they stay.
+func (n *round) withoutOverridden(keys []triedKey, released version) []triedKey {
+	lasts := func(key string) bool {
+		e := n.s.Entry(key)
+		if e == nil {
+			return false
+		}
+		old, _ := released.valueOf(n.s, e)
+		newest, _ := n.s.TreeValueAt(e, fsm.MaxNumber)
+		return old != nil && !old.Deleted && newest != nil && !newest.Deleted
+	}
+	suspects := map[uint64]bool{}
+	for _, k := range keys {
+		if rollouts.IsUsed(k.key, n.Layers, lasts) {
+			for _, write := range k.writes {
+				suspects[write] = true
+			}
+		}
+	}
+	if len(suspects) == 0 {
+		return keys
+	}
+	return slices.DeleteFunc(keys, func(k triedKey) bool {
+		return !slices.ContainsFunc(k.writes, func(write uint64) bool { return suspects[write] })
+	})
+}

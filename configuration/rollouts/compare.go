@@ -131,7 +131,7 @@ func (p *past) compareUpTo(w window, bad version) *comparison {
 				continue
 			}
 			s := suspect{layer: layer, key: key, value: p.writeThatSet(key, bad), writes: p.badWrites(key, w)}
-			s.overridden = w.overrides && !isUsed(key, w.layers, func(other string) bool { return p.existsIn(other, w.good) && p.existsIn(other, bad) })
+			s.overridden = w.overrides && !IsUsed(key, w.layers, func(other string) bool { return p.existsIn(other, w.good) && p.existsIn(other, bad) })
 			if w.overrides && p.isUsedIn(key, w.layers, bad) {
 				s.layers = w.layers
 			}
@@ -158,8 +158,8 @@ func (p *past) compareUpTo(w window, bad version) *comparison {
 	return c
 }
 
-// isUsed reports whether a key shows through a consumer's layers. has says whether the consumer has another key.
-func isUsed(key string, layers []string, has func(key string) bool) bool {
+// IsUsed reports whether a key shows through a consumer's layers. has says whether the consumer has another key.
+func IsUsed(key string, layers []string, has func(key string) bool) bool {
 	for i, layer := range layers {
 		name, inside := strings.CutPrefix(key, layer)
 		if inside && !slices.ContainsFunc(layers[i+1:], func(later string) bool { return has(later + name) }) {
@@ -170,7 +170,7 @@ func isUsed(key string, layers []string, has func(key string) bool) bool {
 }
 
 func (p *past) isUsedIn(key string, layers []string, in version) bool {
-	return isUsed(key, layers, func(other string) bool { return p.existsIn(other, in) })
+	return IsUsed(key, layers, func(other string) bool { return p.existsIn(other, in) })
 }
 
 func (p *past) existsIn(key string, in version) bool { return unlessDeleted(p.valueIn(key, in)) != nil }

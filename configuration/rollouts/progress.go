@@ -318,7 +318,7 @@ func consumersOf(s *fsm.State, revision uint64, changes []history.KeyChange, all
 				e := s.Entry(key)
 				return e != nil && !e.Now.Deleted && e.CreateRevision <= revision && !slices.Contains(p.Held, e.Now.Revision)
 			}
-			uses[id] = slices.ContainsFunc(changes, func(c history.KeyChange) bool { return isUsed(c.Key, p.layers, has) })
+			uses[id] = slices.ContainsFunc(changes, func(c history.KeyChange) bool { return IsUsed(c.Key, p.layers, has) })
 		}
 		return !p.Stages || !uses[id]
 	})
@@ -350,7 +350,7 @@ func (sc *scope) addUntried(p *wire.StageProgress, all []judged) {
 	tried := slices.Collect(maps.Values(services))
 	for e := range r.ownKeys(sc.s, sc.prefix) {
 		uses := func(c *process) bool { // only with stages does a later layer override
-			return isUsed(e.Key, c.layers, func(key string) bool { return c.Stages && liveEntry(sc.s, key) != nil })
+			return IsUsed(e.Key, c.layers, func(key string) bool { return c.Stages && liveEntry(sc.s, key) != nil })
 		}
 		switch {
 		case slices.ContainsFunc(tried, uses):
