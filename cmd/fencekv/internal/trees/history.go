@@ -86,7 +86,7 @@ func (v HistoryView) keysOf(prefix string, c wire.TreeChange) string {
 			parts = append(parts, action+" "+strings.Join(names, ", ")+term.Mark(more > 0, fmt.Sprintf(" and %d more", more)))
 		}
 	}
-	return strings.Join(parts, "; ") + term.Mark(c.Parts > 1, fmt.Sprintf(" (in %d parts)", c.Parts)) + term.Mark(c.Now, " (--now)") +
+	return strings.Join(parts, "; ") + term.Mark(c.Parts > 1, fmt.Sprintf(" (in %d parts)", c.Parts)) + term.Mark(c.Now, " (urgent)") +
 		term.Mark(c.Partial, " (incomplete)")
 }
 
