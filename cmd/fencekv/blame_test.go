@@ -64,6 +64,14 @@ func (c *company) set(prefix, file string) {
 	time.Sleep(time.Second)
 }
 
+// force gives a value to all followers at once, past their canary.
+func (c *company) force(key, value string) {
+	c.t.Helper()
+	j := c.launch("put --now "+key+" -", value)
+	time.Sleep(time.Second)
+	j.kill()
+}
+
 const (
 	rollOutWeb = "apply - cfg/web/ --rollout --rollout-timeout 30s --bake 5s --stages= --repeat-trial=false --unattended=false"
 	rollOutAll = "apply - cfg/all/ --rollout --rollout-timeout 30s --bake 5s --stages= --repeat-trial=false --unattended=false"
@@ -90,11 +98,11 @@ func TestBlame(t *testing.T) {
 
 var blameStories = map[string]func(*company){
 	"correction that works only for its canary": func(c *company) {
-		c.set("cfg/web/", "b: refuse-w")
+		c.force("cfg/web/b", "refuse-w")
 		c.launch(rollOutWeb+" --stages 1,2", "b: refuse-w2 refuse-w3").ends(wire.ExitRollout, isUndone)
 	},
 	"override that works only for its canary": func(c *company) {
-		c.set("cfg/all/", "a: refuse-w")
+		c.force("cfg/all/a", "refuse-w")
 		c.launch(rollOutWeb+" --stages 1,2", "a: refuse-w2 refuse-w3").ends(wire.ExitRollout, isUndone)
 	},
 	"good change amid crashes that outlast their undo": func(c *company) {
@@ -118,12 +126,12 @@ var blameStories = map[string]func(*company){
 		c.fencekv("rollout status cfg/jobs/", "", wire.ExitRollout, "No undo is advised, because the crashes began before")
 	},
 	"good change after a failed correction": func(c *company) {
-		c.set("cfg/web/", "b: refuse-w")
-		c.set("cfg/web/", "b: refuse-w again")
+		c.force("cfg/web/b", "refuse-w")
+		c.force("cfg/web/b", "refuse-w again")
 		c.launch(rollOutAll, "a: new").ends(wire.ExitRollout, "Nothing was undone")
 	},
 	"wrong correction of a new override": func(c *company) {
-		c.set("cfg/web/", "a: refuse-w")
+		c.force("cfg/web/a", "refuse-w")
 		c.launch(rollOutWeb+" --stages 1", "a: refuse-w again").ends(wire.ExitRollout, isUndone)
 	},
 	"death after a refusal": func(c *company) {
@@ -134,16 +142,16 @@ var blameStories = map[string]func(*company){
 	},
 	"service that can't test a change": func(c *company) {
 		c.obey("j1", "cfg/all/", "cfg/jobs/")
-		c.set("cfg/web/", "b: refuse-w")
+		c.force("cfg/web/b", "refuse-w")
 		c.launch(rollOutAll+" --stages each", "a: new").ends(wire.ExitRollout, "Nothing was undone")
 		c.have("new", "j1", "w1")
 	},
 	"canary that hangs beside a refuser": func(c *company) {
-		c.set("cfg/web/", "b: refuse-w3")
+		c.force("cfg/web/b", "refuse-w3")
 		c.launch(rollOutAll+" --stages 1", "a: hang-w").ends(wire.ExitRollout, isUndone)
 	},
 	"all stop but a refuser": func(c *company) {
-		c.set("cfg/web/", "b: refuse-w3")
+		c.force("cfg/web/b", "refuse-w3")
 		c.launch(rollOutAll, "a: stop-w1 stop-w2").ends(wire.ExitRollout, isUndone)
 	},
 	"stop after a refusal": func(c *company) {

@@ -299,6 +299,7 @@ func TestStagesOutlastTheirPipeline(t *testing.T) {
 		time.Sleep(15 * time.Minute)
 		c.fencekv("apply - app/ --rollout=false", "{b: hotfix, extra: 2}", 0, "")
 		c.start("w5", "app/")
+		time.Sleep(5 * time.Second) // a canary tries the hotfix first
 		c.have("a=new", "w1")
 		c.have("b=hotfix", "w1", "w2", "w3", "w4", "w5")
 		c.fencekv("rollout status app/", "", wire.ExitRollout, "fencekv rollout abort app/ --revision")

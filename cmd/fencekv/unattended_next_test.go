@@ -37,7 +37,7 @@ func TestRetryInheritsUndoInLastBake(t *testing.T) {
 		line := "apply - two/ --rollout --bake 2m --unattended" + s.asCI
 		j := s.launch(line, "size: 2")
 		time.Sleep(20 * time.Second)
-		s.fencekv("put shared/x 2"+s.asAdmin, "", 0, "")
+		s.launch("put --now shared/x 2"+s.asAdmin, "")
 		time.Sleep(500 * time.Millisecond)
 		s.setBroken("two", true)
 		time.Sleep(55 * time.Second)
