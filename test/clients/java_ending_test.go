@@ -30,7 +30,7 @@ func endJava(t *testing.T) {
 			harness.Await(t, "both consumers are healthy", func() bool { return status().Counts.Healthy == 2 })
 			if ending == "signal-while-trying" {
 				putAsPart(t, node, ending+"/", "b", "")
-				harness.Await(t, "both try the change", func() bool { return status().Counts.Trying == 2 })
+				harness.Await(t, "the canary tries the change", func() bool { return status().Counts.Trying == 1 })
 			}
 			orderly := 0
 			if strings.HasPrefix(ending, "signal") {

@@ -100,6 +100,7 @@ var breaks = []intendedBreak{
 			{javaTests + "ConfigTest.java", "checked.get());\n    other.put(key, \"2\"", "checked.get());\n    other.put(key, \"2\", WriteOption.now()"},
 			{javaTests + "RefreshTest.java", `"" + next)`, `"" + next, WriteOption.now())`},
 			{javaTests + "RefreshTest.java", `"3")`, `"3", WriteOption.now())`},
+			{javaTests + "RefreshTest.java", `"4")`, `"4", WriteOption.now())`},
 			{"clients/python/tests/test_config.py", "\"2\")\n                        print(", "\"2\", now=True)\n                        print("},
 		},
 	},
@@ -108,6 +109,7 @@ var breaks = []intendedBreak{
 		edits: []edit{
 			// A service has no canary before its first healthy report.
 			{retryTest, "setMode(t, c, \"bad\")\n\t\tbad :=", "time.Sleep(time.Second); setMode(t, c, \"bad\"); bad :="},
+			{javaTests + "ConfigTest.java", "    config.subscribe(seen::add);\n    config.subscribe(k -> {\n      if (Objects", `awaitConsumer("healthy", ""); config.subscribe(seen::add); config.subscribe(k -> { if (Objects`},
 			{retryTest, "if got := checkState(t, c, wire.ConsumerRefused).Failed", "if got := checkState(t, c, wire.ConsumerTrying).Failed"},
 			{retryTest, `setMode(t, c, "corrected")`, `time.Sleep(25 * time.Second); setMode(t, c, "corrected"); time.Sleep(time.Second)`},
 		},

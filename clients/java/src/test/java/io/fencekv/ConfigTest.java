@@ -69,6 +69,7 @@ class ConfigTest extends Story {
   @Test
   void listenerRefusesAndCloses() {
     LiveConfig<Integer> config = kv.config(options, below(10));
+    awaitConsumer("healthy", ""); // or it may get the next value again when it becomes the canary
     var seen = new CopyOnWriteArrayList<Integer>();
     config.subscribe(seen::add);
     config.subscribe(k -> {
