@@ -25,6 +25,7 @@ func TestTornWriteIsNoDamage(t *testing.T) {
 		dir := copyTestDir(t, crashed)
 		data := append([]byte(nil), whole...)
 		clear(data[end-torn : end])
+		data[end-torn] = ^whole[end-torn] // the checksum can end with a zero, and nothing would be torn
 		if err := os.WriteFile(filepath.Join(dir, "raft", "wal", filepath.Base(last)), data, 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -23,7 +23,7 @@ func TestNowPassesAFailedWrite(t *testing.T) {
 				s.fencekv(c.line+" --now"+s.asCI, "", 0, "All 3 consumers have it. .*no database")
 				s.have(c.want, "w1", "w2", "w3")
 				s.have("password=typo", "w3")
-				s.fencekv("history app/"+s.asCI, "", 0, `size \(--now\)`)
+				s.fencekv("history app/"+s.asCI, "", 0, `size \(urgent\)`)
 			})
 		})
 	}
