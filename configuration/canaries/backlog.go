@@ -84,7 +84,8 @@ func (b *backlog) releaseWithoutCanary(s *fsm.State) {
 	var exempt []uint64
 	accepted := map[string]uint64{}
 	for _, layer := range b.Layers {
-		if accepted[layer] = acceptedUpTo(s, layer); accepted[layer] >= b.restore {
+		accepted[layer] = acceptedUpTo(s, layer)
+		if accepted[layer] >= b.restore {
 			b.free = upTo(b.restore)
 		}
 	}

@@ -201,7 +201,8 @@ func (a *attention) refuse(why error, now time.Time) {
 // Refused notes that an update can't be stored. The next Plan deletes the old record, and a later one tries again.
 func (k *Keeper) Refused(u Update, why error, now time.Time) {
 	a := k.seen[u.Service]
-	if a.refuse(why, now); u.If != 0 && u.Value != nil {
+	a.refuse(why, now)
+	if u.If != 0 && u.Value != nil {
 		a.dueAt = now
 	}
 	k.agenda.update(a)
@@ -244,7 +245,8 @@ func (k *Keeper) Problem() (worst Service, count int, why error) {
 		if a.problem == nil {
 			continue
 		}
-		if count++; why == nil || service.layers < worst.layers {
+		count++
+		if why == nil || service.layers < worst.layers {
 			worst, why = service, a.problem
 		}
 	}

@@ -92,7 +92,8 @@ func (x *Index) standInOf(s *fsm.State, l *lookup, service Service, c Caller, ow
 	isDue := c.LeaderKeepsRecords && own != nil && own.created == own.written && c.Now.Sub(time.UnixMilli(own.writtenMs)).Abs() < standInFor
 	if own == nil && c.Life == Starts {
 		r := &record{Sender: service.sender, Layers: service.Layers(), Released: upTo(s.Revision())}
-		if x.inheritFailures(s, service, r, c.Now); r.hasFailure() {
+		x.inheritFailures(s, service, r, c.Now)
+		if r.hasFailure() {
 			return r
 		}
 	}

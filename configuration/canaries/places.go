@@ -57,7 +57,8 @@ func (n *round) addLaterWrites(place int) bool {
 	}
 	t := &n.Trials[place]
 	n.extend(t, n.valuesFor(place))
-	if t.Rests = false; t.Failure != nil {
+	t.Rests = false
+	if t.Failure != nil {
 		t.Failure.IsRetried = true
 	}
 	return true
@@ -211,7 +212,8 @@ func (n *round) replace(place int, mayTake func(*member) bool) bool {
 		return false
 	}
 	m := n.choose(mayTake)
-	if n.Replaced = m != nil; n.Replaced {
+	n.Replaced = m != nil
+	if n.Replaced {
 		n.give(place, m)
 	}
 	return n.Replaced
@@ -238,7 +240,8 @@ func (n *round) beginTrials() {
 	}
 	t := trial{Report: m.id, Values: values, SinceMs: n.now.UnixMilli()}
 	if present := n.released.union(m.present().without(n.shelved)); len(n.unreleased(n.s, present)) > 0 {
-		if t.Values = present; m.fails() && n.isUpToDate(m, present) { // it has begun before the record knew it
+		t.Values = present
+		if m.fails() && n.isUpToDate(m, present) { // it has begun before the record knew it
 			n.fail(&t, true, m.State == wire.ConsumerRefused)
 		}
 	}

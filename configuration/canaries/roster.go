@@ -106,7 +106,8 @@ func (r *roster) drop(service Service, key string) *team {
 		delete(t.members, key)
 	} else {
 		t.hasRecord = false
-		if r.records[service.sender]--; r.records[service.sender] == 0 {
+		r.records[service.sender]--
+		if r.records[service.sender] == 0 {
 			delete(r.records, service.sender)
 		}
 	}

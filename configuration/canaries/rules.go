@@ -162,7 +162,8 @@ func (x *Index) advance(s *fsm.State, r *record, members []*member, c clock) {
 	n.endTrials()
 	r.Replaced = r.Replaced && len(r.Trials) > 0
 	wasDown := r.Down
-	if n.noteHealth(); r.Down && !wasDown {
+	n.noteHealth()
+	if r.Down && !wasDown {
 		n.backlog = x.readBacklog(s, r)
 	}
 	for i := 0; i < len(r.Trials); i++ {
