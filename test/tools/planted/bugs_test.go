@@ -269,7 +269,7 @@ var bugs = []bug{
 	},
 	{
 		what: "canaries: a place passes to running instances without a limit, so a deadly value kills all",
-		file: "configuration/canaries/places.go", old: "if n.Replaced {", new: "if false {",
+		file: "configuration/canaries/places.go", old: "if n.Replaced {\n\t\treturn false", new: "if false {\n\t\treturn false",
 	},
 	{
 		what: "canaries: a pass releases shelved writes, so a correction in stages brings the bad value to all",
