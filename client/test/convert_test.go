@@ -69,7 +69,7 @@ func TestConvertLayers(t *testing.T) {
 			if _, err := c.Client().Put(t.Context(), key, []byte(value)); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(time.Second)
+			time.Sleep(2 * time.Second) // the cache gets a value only after the canary's second
 		}
 		var changes atomic.Int64
 		options := client.ConfigOptions[settings]{

@@ -83,6 +83,7 @@ var breaks = []intendedBreak{
 			{"test/system/testdata/guides/exec-render.sh", `fencekv put app/web/limits/rps "it's broken"`, urgentBadWrite},
 			{"test/system/testdata/guides/exec-render.sh", "'test failed'\n", "'test failed'\nawait 'cat exec.log' 'does not work'\n"},
 			{javaTests + "ShortageTest.java", "::failFor2);\n    other.put(key + 2, \"2\"", "::failFor2);\n    other.put(key + 2, \"2\", WriteOption.now()"},
+			{"client/test/convert_test.go", "time.Sleep(time.Second)\n\t\t}\n\t\tvar changes", "time.Sleep(2 * time.Second) // the cache gets a value only after the canary's second\n\t\t}\n\t\tvar changes"},
 			// The clock of these two stands still, so a canary's second would never pass.
 			{javaTests + "TrafficTest.java", `awaitReport(other.put(key, "2")`, `awaitReport(other.put(key, "2", WriteOption.now())`},
 			{"test/clients/javascript/counted.js", `second = await direct.put("app/n", "2")`, `second = await direct.put("app/n", "2", { now: true })`},
