@@ -51,7 +51,7 @@ const (
 
 	// Level8 lets no leased value replace a lasting one under a Require (key_lasting.go). A report belongs to
 	// its principal (key_reports.go). The sum covers the contents of the store (cluster_contents.go).
-	// Only the cluster writes canary records (key_canaryrecords.go).
+	// Only the cluster writes canary records (key_canaryrecords.go). A rollout can share its lock (lock_shared.go).
 	Level8 = 8
 )
 

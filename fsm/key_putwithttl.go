@@ -103,14 +103,14 @@ func (b *Batch) refresh(old, l *Lifetime, locked bool) Decision {
 }
 
 // issueFor issues the token of l, which is the next one. The key will leave no fence, so the older tokens
-// that could write it are refused on their whole resources.
+// that could write it are refused on their whole resources. That of a shared lock stays valid.
 func (d *draft) issueFor(l *Lifetime) {
 	d.s.token++
 	d.activity.TokensIssued++
 	for _, f := range d.s.tokenRules(l.Key).fences {
 		next := *f
 		next.IssuedUnder = l.Token
-		if len(f.validTokens(d.s.clockMs)) > 0 {
+		if len(f.validTokens(d.s.clockMs)) > 0 && !d.s.isShared(f) {
 			next.enforce(new(d.newEnforcement(f.Resource, l.Token, l.Holder, CauseIssue, d.s.revision)))
 		}
 		d.setFence(&next)

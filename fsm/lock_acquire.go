@@ -232,6 +232,7 @@ func (op *Acquire) grant(b *Batch, resource string) Decision {
 	b.s.slotChoices.set(choice)
 	d := b.grantLock(w, resource, op.IfToken != 0)
 	b.addRequestEvent(d)
+	b.serveSharers(resource)
 	return d
 }
 

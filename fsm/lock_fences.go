@@ -88,11 +88,17 @@ func (t *fenceTable) Locks(prefix, after string) iter.Seq[*Fence] {
 	}
 }
 
-// overlappingLock returns the fence of a locked resource that overlaps resource, or nil.
+// overlappingLock returns the fence of a locked resource that overlaps resource, or nil. A shared lock overlaps no key.
 func (s *State) overlappingLock(resource string) *Fence {
+	if _, locked := s.locked.Get(resource); locked { // the lock of a key can outlast the sharing of one above it
+		return s.Fence(resource)
+	}
 	for r := range covering(resource) {
-		if _, locked := s.locked.Get(r); locked {
-			return s.Fence(r)
+		if _, locked := s.locked.Get(r); !locked {
+			continue
+		}
+		if f := s.Fence(r); isPrefix(resource) || !s.isShared(f) {
+			return f
 		}
 	}
 	if isPrefix(resource) {

@@ -84,6 +84,9 @@ func (t *waiterTable) overlappingWaiters(resource string) iter.Seq[*Waiter] {
 func (s *State) rivals(resource string) iter.Seq[*Waiter] {
 	return func(yield func(*Waiter) bool) {
 		for head := range s.overlappingWaiters(resource) {
+			if isPrefix(head.Resource) && s.isUnderSharedLock(resource) {
+				continue
+			}
 			for w := range s.Queue(head.Resource) {
 				if !s.mayTakeFrom(w, resource) {
 					continue
