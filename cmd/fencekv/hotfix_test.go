@@ -34,7 +34,7 @@ func TestUndoneRolloutIsNoHotfix(t *testing.T) {
 		const bad = "{a: crash, extra: 100}"
 		j := c.launch("apply --replace-hotfix extra "+c.targetOfVersion(2, bad), "")
 		time.Sleep(2 * time.Second)
-		c.fencekv("put app/a 1 --wait 0s", "", wire.ExitLockHeld, "in stage 1 of 3")
+		c.fencekv("acquire app/", "", wire.ExitLockHeld, "in stage 1 of 3")
 		j.ends(wire.ExitRollout, "the old values are back")
 
 		c.fencekv("apply "+c.targetOfVersion(2, bad), "", wire.ExitUsage, `revert a hotfix.*\n  app/extra: by anonymous, \S+: incident\nTo keep`)

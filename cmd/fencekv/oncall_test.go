@@ -217,8 +217,8 @@ func TestAbortRunningRollout(t *testing.T) {
 	inService(t, func(s *service) {
 		s.consume()
 		_, ends := s.bake("")
-		s.run("put app/name mine", "", wire.ExitLockHeld, `for a rollout of "app/" \("tuning"\), which is baking`)
-		s.run("put app/name mine", "", wire.ExitLockHeld, `(?s)keeps the lock until it ends.*remaining +\S+ of the lease, which a running holder renews`)
+		s.run("acquire app/", "", wire.ExitLockHeld, `for a rollout of "app/" \("tuning"\), which is baking`)
+		s.run("acquire app/", "", wire.ExitLockHeld, `(?s)keeps the lock until it ends.*remaining +\S+ of the lease, which a running holder renews`)
 		var others sync.WaitGroup
 		others.Go(func() {
 			s.run("rollout status app/ --watch", "", wire.ExitRollout, `(?s)baking: 1 of 1.*the rollout was undone`)

@@ -19,8 +19,8 @@ func (p *pipeline) withoutToken(addr string) *pipeline {
 	return &pipeline{t: p.t, store: p.store, flags: []string{"--addr", addr, "--yes"}}
 }
 
-// If this fails, a stalled pipeline takes away what a hotfix of another key relies on. Such a hotfix
-// locks only its own key, so the pipeline's token stays valid.
+// If this fails, a stalled pipeline leaves its change in the store, or takes back a hotfix of another key.
+// That hotfix locks only its own key, so the pipeline's token stays valid.
 func TestStalledRolloutLeavesHotfixAlone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -36,8 +36,8 @@ func TestStalledRolloutLeavesHotfixAlone(t *testing.T) {
 			})
 			p.node.ServeHTTP(w, r)
 		})
-		p.run("apply - db/ --rollout --min-consumers 0 --check false", "host: new", 4, "nothing was undone, because somebody else")
-		operator.run("diff - db/ --exit-code", "{host: new, port: 2}", 0, "")
+		p.run("apply - db/ --rollout --min-consumers 0 --check false", "host: new", wire.ExitRollout, "the old values are back")
+		operator.run("diff - db/ --exit-code", "{host: old, port: 2}", 0, "")
 	})
 }
 

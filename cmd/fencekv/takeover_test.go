@@ -208,7 +208,7 @@ func TestTakeOverRefusesFirst(t *testing.T) {
 	inShop(t, func(s *shop) {
 		running := s.merge("{password: old, size: 2}", "")
 		time.Sleep(5 * time.Second)
-		s.merge("{password: old, size: 3}", "--take-over").ends(wire.ExitLockHeld, "for a rollout")
+		s.merge("{password: old, size: 3}", "--take-over --wait 20s").ends(wire.ExitLockHeld, "for a rollout")
 		running.ends(0, "rolled out")
 
 		s.mergeInOutage("{password: typo, size: 2}")

@@ -152,11 +152,6 @@ func TestOthersWinOverLeader(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			s.allHave("size=2")
 		},
-		"hotfix": func(s *shop) {
-			s.fencekv("put app/other 1"+s.asAdmin, "", 0, "")
-			s.staysStuck("other keys")
-			s.have("size=2", "w1")
-		},
 		"next merge": func(s *shop) {
 			s.merge("{password: old, size: 3}", "--unattended").ends(0, "(?s)aborted the stuck rollout.*rolled out")
 			s.allHave("size=3")

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -90,57 +89,35 @@ func TestLeaderKeepsCorrectedChange(t *testing.T) {
 		s.killAfter(2*time.Second, "{password: typo, size: 2}", "")
 		time.Sleep(client.DefaultTTL)
 		s.fencekv("put app/password old"+s.asAdmin, "", 0, "")
-		s.staysStuck("written")
-		s.have("size=2", "w1")
+		time.Sleep(3 * time.Minute)
+		s.nodeHasEnded(wire.PhaseDone)
+		s.allHave("password=old size=2")
 	})
 }
 
-// fillPlaces leaves more long bakes to the leader than it has places for.
-func (s *shop) fillPlaces() {
-	store := s.store.Connect(client.Config{AuthToken: s.secret})
-	var jobs []*job
-	for n := range 17 {
-		prefix := fmt.Sprintf("a%02d/", n)
-		s.fencekv("put "+prefix+"size 1"+s.asAdmin, "", 0, "")
-		trees := store.Follow(s.t.Context(), prefix, client.Stages(), client.Report(func(*client.Tree) error { return nil }),
-			client.Health(func(context.Context) error { return nil }, time.Minute))
-		s.running.Go(func() { trees(func(*client.Tree, error) bool { return true }) })
-		time.Sleep(2 * time.Second)
-		jobs = append(jobs, s.launch("apply - "+prefix+" --yes --rollout --unattended --stages= --bake 1h"+s.asAdmin, "size: 2"))
-	}
-	time.Sleep(3 * time.Second)
-	for _, j := range jobs {
-		j.kill()
-	}
-	time.Sleep(30 * time.Second)
-}
-
-// If this fails, one team's long bakes keep another team's bad change on its canary, or a rollout waits in silence.
-func TestBlamedRolloutNeedsNoPlace(t *testing.T) {
+// If this fails, the rollouts of many killed jobs wait for each other, or keep a bad change on its canary.
+func TestLeaderContinuesManyRollouts(t *testing.T) {
 	inShop(t, func(s *shop) {
-		s.fillPlaces()
-		var statuses string
-		for n := range 17 { // the order in which their locks expire decides which one waits
-			j := s.launch(fmt.Sprintf("rollout status a%02d/", n)+s.asAdmin, "")
-			<-j.done
-			statuses += j.out.String()
+		const many = 20
+		store := s.store.Connect(client.Config{AuthToken: s.secret})
+		var jobs []*job
+		for n := range many {
+			prefix := fmt.Sprintf("a%02d/", n)
+			s.fencekv("put "+prefix+"size 1"+s.asAdmin, "", 0, "")
+			trees := store.Follow(s.t.Context(), prefix, client.Stages(), client.Report(func(*client.Tree) error { return nil }),
+				client.Health(func(context.Context) error { return nil }, time.Minute))
+			s.running.Go(func() { trees(func(*client.Tree, error) bool { return true }) })
+			time.Sleep(2 * time.Second)
+			jobs = append(jobs, s.launch("apply - "+prefix+" --yes --rollout --unattended --stages= --bake 1h"+s.asAdmin, "size: 2"))
 		}
-		if n := strings.Count(statuses, "already continues 16 other rollouts"); n != 1 {
-			s.t.Errorf("%d rollouts say that they wait, want 1:\n%s", n, statuses)
+		time.Sleep(3 * time.Second)
+		for _, j := range jobs {
+			j.kill()
 		}
+		time.Sleep(30 * time.Second)
+		s.metricsAre(0, many)
 		s.killAfter(2*time.Second, badMerge, "")
 		time.Sleep(client.DefaultTTL + 10*time.Second)
 		s.nodeHasEnded(wire.PhaseRolledBack)
-	})
-}
-
-// If this fails, a new principal lends its rights to the rollout of a forgotten one with the same name.
-func TestLeaderIgnoresNamesake(t *testing.T) {
-	inShop(t, func(s *shop) {
-		s.killAfter(10*time.Second, goodMerge, "")
-		s.fencekv("access revoke ci --forget --yes"+s.asAdmin, "", 0, "")
-		s.fencekv("access grant ci app/ read,write,lock,rollout"+s.asAdmin, "", 0, "")
-		s.staysStuck("revoked")
-		s.have("size=2", "w1")
 	})
 }

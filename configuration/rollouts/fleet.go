@@ -247,7 +247,7 @@ func (f *Fleet) unfinishedAround(layers ...string) (all []*rollout) {
 		if !known {
 			for prefix := range recordedAround(f.s, layer) {
 				if r := Read(f.s, prefix); r != nil && IsUnfinished(r.Phase) {
-					isDriven := IsUnderWay(r.Phase) || r.Mandate(f.s, prefix, time.UnixMilli(f.nowMs)) == MayContinue
+					isDriven := IsUnderWay(r.Phase) || r.IsOrphan(f.s, prefix, time.UnixMilli(f.nowMs))
 					found = append(found, &rollout{r, prefix, isDriven})
 				}
 			}

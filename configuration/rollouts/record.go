@@ -110,8 +110,13 @@ func RecordsUndo(txn *fsm.Txn) bool {
 func describeLatest(s *fsm.State, prefix string, now time.Time) *wire.Rollout {
 	r := Read(s, prefix)
 	described := r.describe(prefix)
-	if r != nil {
-		r.describeUnattended(described, s, now)
+	if r == nil {
+		return nil
+	}
+	r.describeUnattended(described, s, now)
+	// Read leaves this out, because it walks over the tree. The pipeline ends as soon as it sees the phase.
+	if IsUnderWay(r.Phase) && r.AllowsWrites && r.isOverwritten(s, prefix) {
+		described.Phase = wire.PhaseSuperseded
 	}
 	return described
 }
@@ -246,7 +251,7 @@ func Holding(s *fsm.State, lock string, token uint64) *wire.Rollout {
 // isSuperseded reports whether the keys differ from those that the rollout wrote. It counts them to
 // find a delete. Deleted keys are forgotten after a while, and the rollout would then be stuck again.
 func (r *Live) isSuperseded(s *fsm.State, prefix string) bool {
-	if r.Stages != nil {
+	if r.Stages != nil || r.AllowsWrites {
 		return r.isOverwritten(s, prefix)
 	}
 	if r.Unattended != nil && r.IsIntact(s, prefix) { // the leader still owes it an end

@@ -8,18 +8,28 @@ import (
 )
 
 // Rewrite returns the transaction with which a node replaces the record, without its token. It fails if the record
-// has changed since it was read, or the tree since a revision.
-func (r *Live) Rewrite(s *fsm.State, prefix string, next *records.Record, since uint64) *fsm.Txn {
+// has changed since it was read, or the store was restored since s.
+func (r *Live) Rewrite(s *fsm.State, prefix string, next *records.Record) *fsm.Txn {
 	put := &fsm.Put{Key: RecordKey(prefix), Value: next.Encode(), ContentType: wire.TypeJSON, If: fsm.Condition{Revision: r.Value.Revision}}
-	return &fsm.Txn{Resource: prefix, Ops: []fsm.Op{put}, Unchanged: unchangedSince(s, prefix, since)}
+	// The record is outside the prefix. This folder has no keys, and makes the transaction depend on a token of the prefix.
+	empty := fsm.Unchanged{Prefix: prefix + recordSuffix + "/", Since: s.Revision()}
+	return &fsm.Txn{Resource: prefix, Ops: []fsm.Op{put}, Unchanged: []fsm.Unchanged{empty}}
 }
 
-func unchangedSince(s *fsm.State, prefix string, revision uint64) []fsm.Unchanged {
-	return []fsm.Unchanged{{Prefix: prefix, Since: revision, IgnoreLeased: s.Level() >= fsm.Level3}}
-}
-
-// AddUndo makes a result of Rewrite write the old values back, too.
+// AddUndo makes a result of Rewrite write the old values back, too. It fails if one of those keys has changed since s.
 func AddUndo(s *fsm.State, txn *fsm.Txn, changes []history.KeyChange) {
 	ops, _ := history.Ops(changes)
+	for i, op := range ops {
+		unchanged := fsm.Condition{Absent: true}
+		if e := s.Entry(changes[i].Key); e != nil && !e.Now.Deleted {
+			unchanged = fsm.Condition{Revision: e.Now.Revision}
+		}
+		switch op := op.(type) {
+		case *fsm.Put:
+			op.If = unchanged
+		case *fsm.Delete:
+			op.If = unchanged
+		}
+	}
 	txn.Ops, txn.Rollback = append(ops, txn.Ops...), s.Level() >= fsm.Level3
 }

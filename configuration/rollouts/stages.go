@@ -78,6 +78,14 @@ func (r *Live) IsIntact(s *fsm.State, prefix string) bool {
 	return r.Changes > 0 && own >= r.Changes
 }
 
+// KnowsOwnKeys reports whether PlanUndo can tell the keys of the change from those of later writes.
+func (r *Live) KnowsOwnKeys(s *fsm.State, prefix string) bool {
+	if r.Stages != nil || r.IsIntact(s, prefix) {
+		return true
+	}
+	return r.AllowsWrites && s.TreeForgotten(prefix).Revision < r.Revision // only stages list the deleted keys
+}
+
 // forgottenKeys returns the keys that the change has deleted, and that the store no longer knows.
 func (r *Live) forgottenKeys(s *fsm.State, prefix string) (keys []string) {
 	if r.Stages == nil {
@@ -99,7 +107,7 @@ func (r *Live) isOverwritten(s *fsm.State, prefix string) bool {
 	return len(r.forgottenKeys(s, prefix)) == 0
 }
 
-// PlanUndo returns what takes back a rollout of prefix that has stages or is intact, for the keys that begin with
+// PlanUndo returns what takes back a rollout of prefix that KnowsOwnKeys, for the keys that begin with
 // within. It leaves all later changes alone. The error is a *history.GoneError.
 func (r *Live) PlanUndo(s *fsm.State, prefix, within string) (changes []history.KeyChange, err error) {
 	lost := slices.DeleteFunc(r.forgottenKeys(s, prefix), func(key string) bool { return !strings.HasPrefix(key, within) })
@@ -123,6 +131,18 @@ func unlessDeleted(v *fsm.Value) *fsm.Value {
 		return nil
 	}
 	return v
+}
+
+// HeldValues returns the prefix of a running rollout above a key that holds consumers back, and how their values
+// differ from the stored ones. It returns nothing if there is no such rollout, or the store has lost those values.
+func HeldValues(s *fsm.State, key string) (prefix string, held []history.KeyChange) {
+	for folder := range FoldersOf(key) {
+		if r := Read(s, folder); r.holdsBack() && IsUnderWay(r.Phase) {
+			held, _ = r.PlanUndo(s, folder, folder)
+			return folder, held
+		}
+	}
+	return "", nil
 }
 
 // heldBy returns wire.RolloutStatus.HeldBy.

@@ -31,9 +31,6 @@ func (sc *scope) status(all []judged, v viewer, limit int) *wire.RolloutStatus {
 	causes := sc.findCauses(rows)
 	sc.addSuspect(status.Change, causes)
 
-	if waitsForPlace(sc.s, status.Rollout) {
-		status.Rollout.WaitsForPlace = true
-	}
 	v.hideInRollout(status.Rollout)
 	status.Causes = v.hideInCauses(causes)
 	flapping, isAlone := sc.findFlapping(rows)

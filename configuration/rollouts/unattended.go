@@ -16,19 +16,6 @@ import (
 // MaxRecordAge keeps a forgotten rollout from releasing its change when nobody expects it.
 const MaxRecordAge = 24 * time.Hour
 
-// MaxContinued limits the rollouts that the leader continues at once. The others wait, unless it must undo them.
-const MaxContinued = 16
-
-// Mandate is what the leader may do with a rollout. Each one includes those before it.
-type Mandate int
-
-// The mandates.
-const (
-	NoMandate   Mandate = iota
-	MayUndo             // if the change fails
-	MayContinue         // the rollout is an orphan
-)
-
 // NodeHolder holds the lock of a prefix while a node writes the record. For an undo, that is AbortHolder.
 const NodeHolder = "unattended rollout"
 
@@ -58,13 +45,12 @@ func (r *Live) Principal(now time.Time) fsm.Who {
 	return fsm.Who{Principal: r.Value.Author, Issued: r.Value.WallMs, At: now.UnixMilli()}
 }
 
-// Mandate returns what the leader may do with the rollout now. r may be nil.
-func (r *Live) Mandate(s *fsm.State, prefix string, now time.Time) Mandate {
+// IsOrphan reports whether the leader may continue the rollout now. r may be nil.
+func (r *Live) IsOrphan(s *fsm.State, prefix string, now time.Time) bool {
 	if r == nil || r.Phase != wire.PhaseStuck || r.Unattended == nil {
-		return NoMandate
+		return false
 	}
-	mandate, _ := r.findObstacle(s, prefix, now)
-	return mandate
+	return r.findObstacle(s, prefix, now) == ""
 }
 
 // Entrusted yields the rollouts whose record has settings, by prefix.
@@ -79,42 +65,23 @@ func Entrusted(s *fsm.State) iter.Seq2[string, *Live] {
 	}
 }
 
-// findObstacle returns the mandate for a record with settings once it is stuck, and wire.Rollout.Obstacle.
-func (r *Live) findObstacle(s *fsm.State, prefix string, now time.Time) (Mandate, string) {
+// findObstacle returns wire.Rollout.Obstacle for a record with settings.
+func (r *Live) findObstacle(s *fsm.State, prefix string, now time.Time) string {
 	who := r.Principal(now)
-	switch {
-	case !r.IsSteerable(), r.isBroughtBack(s, prefix):
-		return NoMandate, "its record is not as apply has stored it"
-	case r.Value.Person != "":
-		return NoMandate, "a person who has signed in has started it"
-	case now.Sub(time.UnixMilli(r.Value.WallMs)) >= MaxRecordAge:
-		return NoMandate, "its record is more than a day old"
-	case s.CheckAccess(who, r.needs(prefix)...) != "", s.CreatedAt(who.Principal) > r.Value.Revision:
-		return NoMandate, "the principal that has stored its record is disabled or revoked, or lacks a right"
-	}
-	unchanged := &fsm.Txn{Resource: prefix, Unchanged: unchangedSince(s, prefix, r.Revision)}
-	for refusal := range s.Refusals(fsm.Request{Author: who.Principal, Issued: who.Issued}, unchanged) {
-		if refusal.Limit == fsm.LimitUnchangedKeys {
-			return NoMandate, "the prefix has too many keys to rule out a later write"
-		}
-		if refusal.Code == fsm.RevisionMismatch {
-			return r.judgeLaterWrite(s, prefix)
-		}
-	}
-	return MayContinue, ""
-}
-
-// judgeLaterWrite is findObstacle for a tree that has changed since the rollout began. Whoever has written there may
-// not want the change to spread, but only a write of its own keys can have mended it.
-func (r *Live) judgeLaterWrite(s *fsm.State, prefix string) (Mandate, string) {
 	_, restore := s.Floor()
 	switch {
-	case restore != nil && restore.Revision > r.Revision, !r.IsIntact(s, prefix):
-		return NoMandate, "its keys have been written or restored since its change"
-	case r.holdsBack():
-		return MayUndo, "other keys under the prefix have been written since its change. The leader opens no further stage, but undoes the change if it fails"
+	case !r.IsSteerable(), r.isBroughtBack(s, prefix):
+		return "its record is not as apply has stored it"
+	case r.Value.Person != "":
+		return "a person who has signed in has started it"
+	case now.Sub(time.UnixMilli(r.Value.WallMs)) >= MaxRecordAge:
+		return "its record is more than a day old"
+	case s.CheckAccess(who, r.needs(prefix)...) != "", s.CreatedAt(who.Principal) > r.Value.Revision:
+		return "the principal that has stored its record is disabled or revoked, or lacks a right"
+	case restore != nil && restore.Revision > r.Revision:
+		return "its keys have been restored since its change"
 	}
-	return MayContinue, ""
+	return ""
 }
 
 // IsOrphan reports whether there is a stuck rollout that the leader should continue, or does.
@@ -122,15 +89,6 @@ func IsOrphan(w *wire.Rollout) bool { return w != nil && w.Phase == wire.PhaseSt
 
 // AwaitsNode reports whether there is an orphan that the leader doesn't continue yet.
 func AwaitsNode(w *wire.Rollout) bool { return IsOrphan(w) && w.ContinuedBy == "" }
-
-// waitsForPlace reports whether the leader would continue a rollout, if it had fewer others. w may be nil.
-func waitsForPlace(s *fsm.State, w *wire.Rollout) bool {
-	if !AwaitsNode(w) {
-		return false
-	}
-	_, continued := CountStuck(s)
-	return continued >= MaxContinued
-}
 
 // isBroughtBack reports whether a rollback has written the record. Its author has then never chosen the contents.
 func (r *Live) isBroughtBack(s *fsm.State, prefix string) bool {
@@ -164,7 +122,7 @@ func (r *Live) describeUnattended(w *wire.Rollout, s *fsm.State, now time.Time) 
 	case r.Unattended == nil:
 		w.Obstacle = whyLeft[r.Left]
 	default:
-		mandate, obstacle := r.findObstacle(s, w.Prefix, now)
-		w.Unattended, w.Obstacle = mandate == MayContinue, obstacle
+		w.Obstacle = r.findObstacle(s, w.Prefix, now)
+		w.Unattended = w.Obstacle == ""
 	}
 }

@@ -95,6 +95,9 @@ func (c *Checker) checkTrees(ctx context.Context, state *fsm.State, command *fsm
 	for refusal := range c.treeRefusals(newBudget(ctx, c.maxSteps), state, command.Op, trees) {
 		return refusal.with(command.Op, refusal.Violations)
 	}
+	if refusal := c.checkHeldBack(ctx, state, command.Op, trees); refusal != nil {
+		return refusal
+	}
 	command.Request.TreeSum = state.TreeSum(trees)
 	return nil
 }

@@ -109,6 +109,8 @@ func (d *decision) findFailure() Failure {
 		return LockLost
 	case r.EndedBy != "":
 		return Ended
+	case r.Phase == wire.PhaseSuperseded:
+		return Overwritten
 	case !d.isDriver(r):
 		return LockLost
 	case isBlamed && HasReportedFailure(s):

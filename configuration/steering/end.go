@@ -20,7 +20,7 @@ func (d *decision) chooseEnd(failure Failure) Action {
 	switch {
 	case d.Activity == Undoing:
 		return EndUndo
-	case failure == Ended:
+	case failure == Ended, failure == Overwritten:
 		return Yield
 	case d.hasBrokenService(failure):
 		return Abort

@@ -28,7 +28,7 @@ const (
 	Finish  // store the record of a success
 	Hold    // leave the rollout stuck, because an undo may not help
 	Leave   // leave the rollout stuck, because the run has nothing to write back
-	Yield   // somebody else has aborted or accepted the rollout
+	Yield   // somebody else has aborted, accepted or overwritten the rollout
 	EndUndo // the consumers work with the old values, unless the step has a failure
 )
 
@@ -49,6 +49,7 @@ const (
 	NoFailure   Failure = iota
 	Interrupted         // see Facts
 	Ended               // somebody else has aborted or accepted the rollout
+	Overwritten         // later writes have replaced all keys of the change
 	LockLost            // the store no longer takes the pipeline for alive
 	Refused             // a consumer has reported a failure
 	Died                // one has ended without that

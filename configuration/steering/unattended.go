@@ -24,15 +24,6 @@ func ForNode(node string, s *records.Settings) Settings {
 	}
 }
 
-// WouldUndo reports whether a node that began to continue a rollout would undo it at once. s is its status.
-func WouldUndo(node string, record records.Record, s *wire.RolloutStatus, now time.Time) (Step, bool) {
-	status, rollout := *s, *s.Rollout
-	status.Rollout, rollout.ContinuedBy = &rollout, node
-	state, _ := Start(ForNode(node, record.Unattended), record, now)
-	_, step := Next(state, Facts{Now: now, Status: &status})
-	return step, step.Action == Undo
-}
-
 // mayEndStages reports whether the stages only keep sick consumers from their cure.
 func (d *decision) mayEndStages() bool {
 	return d.Unattended && d.HoldsBack() && d.Status.Stages.HoldsOnlySick

@@ -3699,6 +3699,7 @@ components:
         holder: {type: string}
         fence: {type: string, x-extensible-enum: [issue, write]}
         ttlMs: {type: integer, format: int64, description: The length of the lease.}
+        rollout: {type: string, description: "The prefix of the rollout for which the lock is held, if you may read it."}
         remainingMs:
           type: integer
           format: int64
@@ -4148,7 +4149,6 @@ components:
         stage: {$ref: '#/components/schemas/Stage'}
         unattended: {type: boolean, description: The leader continues it if its pipeline is gone.}
         obstacle: {type: string, description: "Why the leader won't do that, although `apply` has asked for it."}
-        waitsForPlace: {type: boolean, description: The leader continues as many others as it can. Only the status of one prefix has it.}
         continuedBy: {type: string, description: The node that continues it now. The phase stays `stuck`.}
         endedByNode: {type: boolean, description: "Such a node has finished or undone it, and `endedBy` names that."}
 

@@ -39,6 +39,7 @@ type Facts struct {
 	RemainingMs int64  `json:"remainingMs,omitempty"` // until the lease ends, or the wait
 	Ahead       int64  `json:"ahead,omitempty"`       // callers that are waiting before this one
 	Continuity  bool   `json:"continuity,omitempty"`
+	Rollout     string `json:"rollout,omitempty"` // prefix of the rollout for which the lock is held
 
 	Current  *uint64 `json:"currentRevision,omitempty"`  // of the key; 0 if it does not exist
 	Expected uint64  `json:"expectedSequence,omitempty"` // the next sequence number

@@ -196,9 +196,6 @@ type Rollout struct {
 	Unattended bool   `json:"unattended,omitempty"`
 	Obstacle   string `json:"obstacle,omitempty"`
 
-	// WaitsForPlace says that the leader continues as many others as it can. Only a RolloutStatus has it.
-	WaitsForPlace bool `json:"waitsForPlace,omitempty"`
-
 	ContinuedBy string `json:"continuedBy,omitempty"` // the node that continues it now. The phase stays stuck
 	EndedByNode bool   `json:"endedByNode,omitempty"` // such a node has finished or undone it, and EndedBy names that
 }

@@ -40,6 +40,17 @@ var breaks = []intendedBreak{
 		names:     []string{"field *.onlyStops", "json onlyStops", "go ./httpapi/wire.Trials.OnlyStops: removed"},
 	},
 	{
+		changelog: "Read `waitsForPlace`",
+		names:     []string{"field *.waitsForPlace", "json waitsForPlace", "go ./httpapi/wire.Rollout.WaitsForPlace: removed"},
+	},
+	{
+		changelog: "Counted on a running rollout to refuse a write of a single key",
+		edits: []edit{{
+			"docs/how-to/bad-change.md",
+			"$ fencekv put shop/timeout 10s   # fails\n…for a rollout of \"shop/\" by ci (\"faster\"), which is baking…\n", "",
+		}},
+	},
+	{
 		changelog: "Read `skipsIdleBakes`",
 		names:     []string{"json skipsIdleBakes"},
 	},

@@ -155,11 +155,6 @@ func TestNodeContinuesRollout(t *testing.T) {
 	p.see("No node continues it, because its record is too old", "fencekv apply")
 	p.checkLooks("rollout-obstacle")
 
-	queued := unattended("")
-	queued.Rollout.WaitsForPlace = true
-	node.status.Store(queued)
-	p.see("It waits until the leader has finished one of the others")
-
 	for phase, want := range map[string]string{wire.PhaseDone: "was finished by node n2", wire.PhaseRolledBack: "was undone by node n2"} {
 		s := stuckInFirstStage()
 		s.State, s.Change.State, s.HeldBack = wire.RolloutHealthy, wire.RolloutHealthy, nil

@@ -15,7 +15,7 @@ func TestEnds(t *testing.T) {
 		signed   = `"endedBy":"ann","author":"deploy",`
 		switches = `"yields":true,"knowsUnrelated":true,"repeatTrial":true,"allowsStops":true,`
 		passed   = `"passed":{"web":3},`
-		stages   = `"stages":{"sizes":["each"],"number":1,"successors":{"12":11}}}`
+		stages   = `"stages":{"sizes":["each"],"number":1,"successors":{"12":11}},"allowsWrites":true}`
 	)
 	ann := Ender{Name: "ann", Author: "deploy"}
 	for name, c := range map[string]struct {
@@ -31,7 +31,7 @@ func TestEnds(t *testing.T) {
 		},
 		"undo": {
 			func(r *Record) { r.Undo("sick") },
-			`{"phase":"rolled-back",` + begin + `"failure":"sick",` + switches + `"stages":{"sizes":["each"],"number":1}}`,
+			`{"phase":"rolled-back",` + begin + `"failure":"sick",` + switches + `"stages":{"sizes":["each"],"number":1},"allowsWrites":true}`,
 		},
 	} {
 		r := running()

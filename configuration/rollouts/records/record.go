@@ -49,6 +49,10 @@ type Record struct {
 
 	Stages *Stages `json:"stages,omitempty"` // nil if all consumers get the change at once
 
+	// AllowsWrites says that the rollout outlasts writes of other keys, and that its undo leaves them alone. One with
+	// Stages does so anyway. Without either, a later write ends a stuck rollout, and must not bring it back to life.
+	AllowsWrites bool `json:"allowsWrites,omitempty"`
+
 	// Releases before 0.11.0 ignore these, see unattended.go.
 	Unattended  *Settings `json:"unattended,omitempty"`
 	Left        string    `json:"left,omitempty"`
@@ -83,7 +87,10 @@ func (r *Record) IsValid() bool {
 
 // Begin returns the first record of a run that has the lock with a token. changes is 0 if the run only watches.
 func Begin(holder string, token uint64, changes int, reason string) Record {
-	return Record{StoredPhase: wire.PhaseRolling, Holder: holder, Token: token, Changes: int64(changes), Reason: reason, Yields: true, KnowsUnrelated: true}
+	return Record{
+		StoredPhase: wire.PhaseRolling, Holder: holder, Token: token, Changes: int64(changes), Reason: reason,
+		Yields: true, KnowsUnrelated: true, AllowsWrites: changes > 0,
+	}
 }
 
 // PlanTree notes how many keys the run leaves, and a revision with the keys before the change. That is 0 if an abort
@@ -92,7 +99,7 @@ func (r *Record) PlanTree(keys int, previous uint64) { r.Keys, r.Previous = keys
 
 // Replan is for a run whose change has become known exactly. deleted is as for PlanStages.
 func (r *Record) Replan(changes int, deleted []string) {
-	r.Changes = int64(changes)
+	r.Changes, r.AllowsWrites = int64(changes), changes > 0
 	if r.Stages != nil {
 		r.Stages.Deleted = deleted
 	}

@@ -210,6 +210,7 @@ func (a *Sender) withRollout(c *call.Call, d *fsm.Decision, p *problem.Problem) 
 	state, _ := a.node.Stale()
 	if r := rollouts.Holding(state, cmp.Or(d.Key, d.Resource), d.Token); r != nil && state.Allows(c.Who, fsm.RightRead, r.Prefix) {
 		p.Detail = problem.RolloutReason(r, cmp.Or(d.Key, d.Resource))
+		p.Facts.Rollout = r.Prefix
 	}
 	return p
 }

@@ -193,7 +193,7 @@ func (e *ending) plan(state *fsm.State, r *rollouts.Live) (*fsm.Txn, error) {
 	} else {
 		ended.Accept(r.Ender(name))
 	}
-	txn := r.Rewrite(state, e.prefix, &ended, state.Revision())
+	txn := r.Rewrite(state, e.prefix, &ended)
 	if !e.abort || r.Previous == 0 { // a run that has only watched the keys knows no old values
 		return txn, nil
 	}
@@ -210,9 +210,9 @@ func (e *ending) plan(state *fsm.State, r *rollouts.Live) (*fsm.Txn, error) {
 	return txn, nil
 }
 
-// PlanAbort returns what undoes a rollout in one transaction. One in stages outlasts later changes, which must stay.
+// PlanAbort returns what undoes a rollout in one transaction. The writes that it has outlasted stay.
 func PlanAbort(state *fsm.State, prefix string, r *rollouts.Live) ([]history.KeyChange, error) {
-	if r.Stages != nil || r.IsIntact(state, prefix) {
+	if r.KnowsOwnKeys(state, prefix) {
 		changes, err := r.PlanUndo(state, prefix, prefix)
 		return changes, goneProblem(err, history.Tree, state, prefix)
 	}
@@ -232,14 +232,11 @@ func (e *ending) decide(ctx context.Context, txn *fsm.Txn, lock string) (d fsm.D
 	case len(txn.Ops) == 0: // a resend
 		d, err = e.commit(ctx, txn)
 	case e.own != 0:
-		if len(txn.Ops) == 1 { // the record is outside the prefix, so only a check makes it depend on the token
-			txn.Ops = append(txn.Ops, &fsm.Check{Key: e.prefix + "@rollout", If: fsm.Condition{Absent: true}})
-		}
 		d, err = e.commit(ctx, txn, e.own)
 	case lock != "":
 		d, err = e.commit(ctx, txn, e.token)
 	default:
-		return e.commitUnderLock(ctx, txn)
+		return e.commitUnderLock(ctx, txn, e.briefLock())
 	}
 	if err != nil || d.Outcome == fsm.OutcomeRefused || !e.abort || lock == "" {
 		return d, err
@@ -259,13 +256,25 @@ func (e *ending) briefLock() store.BriefLock {
 	return lock
 }
 
-func (e *ending) commitUnderLock(ctx context.Context, txn *fsm.Txn) (fsm.Decision, error) {
-	d, err := e.actor.WithLock(ctx, e.briefLock(), func(ctx context.Context, token uint64) (fsm.Decision, error) { return e.commit(ctx, txn, token) })
+func (e *ending) commitUnderLock(ctx context.Context, txn *fsm.Txn, lock store.BriefLock, tokens ...uint64) (fsm.Decision, error) {
+	d, err := e.actor.WithLock(ctx, lock, func(ctx context.Context, token uint64) (fsm.Decision, error) {
+		return e.commit(ctx, txn, append(tokens, token)...)
+	})
 	d.RequestID = e.request.ID // also if the lock was refused
 	return d, err
 }
 
+// commit also takes the lock of each key that somebody has locked during the rollout without writing it. The
+// pipeline's token is stale there.
 func (e *ending) commit(ctx context.Context, txn *fsm.Txn, tokens ...uint64) (fsm.Decision, error) {
 	txn.Tokens = tokens
-	return e.actor.Decide(ctx, fsm.NewDerivedCommand(e.request, txn, fmt.Sprint("end rollout ", e.token, " ", e.abort)))
+	d, err := e.actor.Decide(ctx, fsm.NewDerivedCommand(e.request, txn, fmt.Sprint("end rollout ", e.token, " ", e.abort)))
+	by := d.EnforcedBy
+	wasKeyLocked := d.Code == fsm.StaleOwner && by != nil && by.Cause == fsm.CauseIssue && by.Resource == d.Key
+	if err != nil || !wasKeyLocked || len(tokens) == fsm.MaxTxnTokens {
+		return d, err
+	}
+	lock := e.briefLock()
+	lock.Resource = d.Key
+	return e.commitUnderLock(ctx, txn, lock, tokens...)
 }

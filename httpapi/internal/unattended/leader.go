@@ -11,6 +11,7 @@ package unattended
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -43,6 +44,8 @@ type Leader struct {
 	waiting map[rolloutID]*orphan
 	running map[rolloutID]bool
 	ended   chan *orphan
+
+	runs atomic.Int64 // how many there are now
 }
 
 type rolloutID struct {
@@ -79,8 +82,7 @@ func (l *Leader) Run(ctx context.Context) {
 	}
 }
 
-// search starts a run for each orphan whose turn has come. An undo is brief, so it needs no place. Runs check
-// everything again, so an old state will do.
+// search starts a run for each orphan whose turn has come. Runs check everything again, so an old state will do.
 func (l *Leader) search(ctx context.Context) {
 	known := l.waiting
 	l.waiting = map[rolloutID]*orphan{}
@@ -89,8 +91,8 @@ func (l *Leader) search(ctx context.Context) {
 	}
 	state, _ := l.Node.Stale()
 	for prefix, r := range rollouts.Entrusted(state) {
-		id, mandate := rolloutID{prefix, r.Token}, r.Mandate(state, prefix, l.Now())
-		if mandate == rollouts.NoMandate || l.running[id] {
+		id := rolloutID{prefix, r.Token}
+		if l.running[id] || !r.IsOrphan(state, prefix, l.Now()) {
 			continue
 		}
 		o := known[id]
@@ -98,16 +100,22 @@ func (l *Leader) search(ctx context.Context) {
 			o = &orphan{rolloutID: id, turn: newTurn(prefix, r.Token)}
 		}
 		o.turn.observe(state)
-		run := newRun(l, o, state, r)
-		work := run.choose(ctx, mandate == rollouts.MayContinue && len(l.running) < rollouts.MaxContinued)
-		if work == nil {
+		if !o.turn.hasCome() || o.refused == r.Value.Revision {
 			l.waiting[id] = o
 			continue
 		}
 		l.running[id] = true
+		run := newRun(l, o, state, r)
 		go func() {
-			run.perform(ctx, work)
+			run.perform(ctx)
 			l.ended <- o
 		}()
 	}
+}
+
+// stretch lengthens a run's pause as the number of runs grows, so that all together read only about 16 statuses a
+// second. The pause stays short enough to renew the lease.
+func (l *Leader) stretch(pause time.Duration) time.Duration {
+	const unhurried = 16
+	return min(pause*time.Duration(1+l.runs.Load()/unhurried), renewInterval)
 }

@@ -48,21 +48,6 @@ func newRun(l *Leader, o *orphan, state *fsm.State, r *rollouts.Live) *run {
 	return &run{orphan: o, leader: l, log: log, recorded: r.Value.Revision, state: state, live: r}
 }
 
-// choose returns what the run has to do now, or nil.
-func (r *run) choose(ctx context.Context, maySteer bool) func(context.Context) error {
-	defer r.survivePanic()
-	if !r.turn.hasCome() || r.refused == r.recorded {
-		return nil
-	}
-	if maySteer {
-		return r.steer
-	}
-	if _, undoes := steering.WouldUndo(r.leader.Name, r.live.Record, r.status(ctx), time.Now()); undoes {
-		return r.undoOnly
-	}
-	return nil
-}
-
 // survivePanic is needed because users write the record, and each new leader would die of it.
 func (r *run) survivePanic() {
 	if p := recover(); p != nil {
@@ -71,10 +56,12 @@ func (r *run) survivePanic() {
 	}
 }
 
-func (r *run) perform(ctx context.Context, work func(context.Context) error) {
+func (r *run) perform(ctx context.Context) {
+	r.leader.runs.Add(1)
+	defer r.leader.runs.Add(-1)
 	defer r.releaseLease(ctx)
 	defer r.survivePanic()
-	err := work(ctx)
+	err := r.steer(ctx)
 	switch {
 	case err == nil:
 	case isRefusal(err):
@@ -101,14 +88,14 @@ func (r *run) steer(ctx context.Context) error {
 			facts.Stored = true
 		}
 		select {
-		case <-time.After(step.Pause):
+		case <-time.After(r.leader.stretch(step.Pause)):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 		if err := r.renewLease(ctx); err != nil {
 			return err
 		}
-		if err := r.read(ctx, rollouts.MayContinue); err != nil {
+		if err := r.read(ctx); err != nil {
 			return err
 		}
 		facts.Status, facts.Now = r.status(ctx), time.Now()
@@ -117,19 +104,6 @@ func (r *run) steer(ctx context.Context) error {
 			return r.end(ctx, state.Record, step, facts.Status)
 		}
 	}
-}
-
-// undoOnly is for a rollout that the leader can't continue now.
-func (r *run) undoOnly(ctx context.Context) error {
-	if err := r.read(ctx, rollouts.MayUndo); err != nil {
-		return err
-	}
-	status := r.status(ctx)
-	step, undoes := steering.WouldUndo(r.leader.Name, r.live.Record, status, time.Now())
-	if !undoes {
-		return errDisplaced
-	}
-	return r.end(ctx, r.live.Record, step, status)
 }
 
 // status has no text from the reports under other prefixes. The record may quote it, and has other readers than those.
@@ -147,7 +121,7 @@ func (r *run) status(ctx context.Context) *wire.RolloutStatus {
 // claim writes the record unchanged. That stops an earlier leader, and makes the token of a paused pipeline stale.
 // The lease comes second, or a node that can't write would keep the alert from firing.
 func (r *run) claim(ctx context.Context) error {
-	if err := r.read(ctx, rollouts.MayContinue); err != nil {
+	if err := r.read(ctx); err != nil {
 		return err
 	}
 	if err := r.store(ctx, &r.live.Record); err != nil {
@@ -161,7 +135,7 @@ func (r *run) claim(ctx context.Context) error {
 }
 
 // read returns an error unless the rollout is still this run's, and the leader may act on it.
-func (r *run) read(ctx context.Context, needed rollouts.Mandate) error {
+func (r *run) read(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, call.ReadTimeout)
 	defer cancel()
 	state, err := r.leader.Node.Read(ctx)
@@ -169,7 +143,7 @@ func (r *run) read(ctx context.Context, needed rollouts.Mandate) error {
 		return err
 	}
 	live := rollouts.Read(state, r.prefix)
-	if !r.leader.Node.IsLeader() || live.Mandate(state, r.prefix, r.leader.Now()) < needed || live.Value.Revision != r.recorded {
+	if !r.leader.Node.IsLeader() || !live.IsOrphan(state, r.prefix, r.leader.Now()) || live.Value.Revision != r.recorded {
 		return errDisplaced
 	}
 	r.state, r.live = state, live
@@ -201,7 +175,7 @@ func (r *run) end(ctx context.Context, record records.Record, step steering.Step
 
 // leave keeps all leaders from continuing the rollout.
 func (r *run) leave(ctx context.Context, why string) error {
-	if err := r.read(ctx, rollouts.MayUndo); err != nil {
+	if err := r.read(ctx); err != nil {
 		return err
 	}
 	stored := r.live.Record

@@ -23,7 +23,7 @@ func (r *run) actor() *store.Actor { return r.leader.Submitter.ActorFor(r.princi
 
 // store replaces the record that was last read.
 func (r *run) store(ctx context.Context, record *records.Record) error {
-	return r.commit(ctx, r.live.Rewrite(r.state, r.prefix, record, r.state.Revision()), store.BriefLock{Holder: rollouts.NodeHolder})
+	return r.commit(ctx, r.live.Rewrite(r.state, r.prefix, record), store.BriefLock{Holder: rollouts.NodeHolder})
 }
 
 // undo is store with the old values. It has the holder and the reason of an abort, or plans would take it for a hotfix.
@@ -34,7 +34,7 @@ func (r *run) undo(ctx context.Context, record *records.Record, failure steering
 	}
 	record.Undo(describeFailure(failure, status, r.valuesAround(changes)))
 	r.actor().AuditRestored(changes)
-	txn := r.live.Rewrite(r.state, r.prefix, record, r.state.Revision())
+	txn := r.live.Rewrite(r.state, r.prefix, record)
 	rollouts.AddUndo(r.state, txn, changes)
 	return r.commit(ctx, txn, store.BriefLock{Holder: rollouts.AbortHolder, Reason: history.RollbackReason(record.Previous, failure.Reason())})
 }

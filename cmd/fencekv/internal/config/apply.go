@@ -70,7 +70,7 @@ excluded keys, and docs/develop/lock.md for --run.`,
 	cmd.Flags().BoolVar(&f.Dry, "dry-run", false, "only show what would change, and whether the store would accept it")
 	cmd.Flags().StringVar(&f.Reason, "reason", "", "`text` kept in the history")
 	cli.DefineWait(cmd, &f.Wait)
-	cmd.Flag("wait").Usage = "how long to wait for the lock; an unattended rollout waits 20s"
+	cmd.Flag("wait").Usage = "how long to wait for the lock; by default, until other rollouts end, or else 20s"
 	cli.DefineNoLock(cmd)
 	groupApplyFlags(cmd)
 	return cmd
@@ -89,7 +89,7 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 	if err := cmp.Or(err, a.CheckLock(in.prefix()), f.Run.Complete(a)); err != nil {
 		return err
 	}
-	r.CompleteTakeOver(a, f)
+	r.CompleteTakeOver(a)
 	// This comes before the review, because the advice of its refusals is wrong for an old run.
 	if err := f.Run.Check(cmd.Context(), a, c, in.prefix()); err != nil {
 		return err
@@ -153,7 +153,7 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 	}
 	counted, hide := trees.ShowKeysRead(cmd.Context(), a, "applying the changes to "+prefix)
 	defer hide()
-	return cli.AsRefusal(a.WithToken(counted, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) (err error) {
+	return cli.AsRefusal(r.WithLock(counted, a, c, prefix, f, func(ctx context.Context, token uint64) (err error) {
 		defer func() { f.Run.End(ctx, a, c, prefix, err) }()
 		hadChanges := len(p.Changes) > 0
 		var status *wire.RolloutStatus

@@ -19,11 +19,12 @@ import (
 
 // Help describes the Flags.
 const Help = `During a rollout, apply keeps the lock until all consumers work with the change,
-see fencekv rollout status. If one refuses it, or after Ctrl-C, apply writes the
-old values back with the same token and exits with 9. It also exits with 9 after
-fencekv rollout abort. It exits with 9 and undoes nothing if earlier failures
-keep consumers from testing the change, or if one gets sick after the change has
-cured its service.
+see fencekv rollout status. Writes of single keys pass meanwhile. If a consumer
+refuses the change, or after Ctrl-C, apply writes the old values back and exits
+with 9. Keys that somebody has written since keep their values. It also exits
+with 9 after fencekv rollout abort. It exits with 9 and undoes nothing if
+earlier failures keep consumers from testing the change, or if one gets sick
+after the change has cured its service.
 
 If a change can't be rolled out, apply says why, and writes it without stages or
 without a rollout. With a target, --rollout, --check or --min-consumers, it
@@ -32,8 +33,8 @@ refuses a change that it can't watch and undo.
 If apply is killed, the leader finishes or undoes its rollout, so a failed job
 can have a live change. fencekv rollout abort stops that. apply warns if the
 leader can't continue. A rollout that stays stuck needs the next apply, or a
-person. apply waits 20s for the lock, so that the lock of a killed job expires,
-and never takes over a running rollout. See docs/reference/rollouts.md.`
+person. apply waits for a running rollout, and never takes it over. It waits 20s
+for any other holder of the lock. See docs/reference/rollouts.md.`
 
 // Flags are the flags that say how apply rolls a change out.
 type Flags struct {

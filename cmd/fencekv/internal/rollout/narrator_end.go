@@ -87,6 +87,10 @@ func (n *narrator) adviseUnchanged(ctx context.Context) string {
 func (n *narrator) explainYield(ended *wire.Rollout) error {
 	by := term.Printable(ended.EndedBy)
 	switch {
+	case ended.Phase == wire.PhaseSuperseded:
+		cli.Notef(n.app, "fencekv: the rollout has ended, because later writes have replaced all keys of its change\nTo see them: %s\n",
+			n.client.Advise("fencekv history %s", n.prefix))
+		return cli.ExitStatus(wire.ExitRollout)
 	case ended.Phase == wire.PhaseDone && ended.EndedByNode:
 		fmt.Fprintf(n.app.Stderr, "rolled out: %s has continued the rollout, and finished it\n", by)
 		return nil

@@ -19,6 +19,7 @@ import (
 	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/configuration/rollouts/records"
 	"github.com/fencekv/fencekv/configuration/steering"
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -89,6 +90,7 @@ func (r *Flags) Run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.
 	}
 	record.Stored(written)
 	p.recorder.recorded = true
+	defer p.shareLock(ctx, &record)()
 	state, step := steering.Start(p.settings(), record, time.Now())
 	p.narrator.begin(alive.Context(), state, ready.status)
 	p.narrator.warnOfObstacles(alive.Context())
@@ -175,10 +177,8 @@ func (p *pipeline) end(ctx context.Context, t turn) error {
 	case action == steering.Yield:
 		p.recorder.ended = t.status.Rollout
 	case p.recorder.noticeEnd(ctx): // that is the real reason for the failure
-	case action == steering.Undo:
+	case action == steering.Undo, action == steering.Abort:
 		exit = p.undo(ctx, t)
-	case action == steering.Abort:
-		exit = p.abortFailed(ctx, t)
 	default:
 		p.leaveStuck(ctx, t)
 	}
@@ -218,25 +218,51 @@ func (p *pipeline) finish(ctx context.Context, t turn) error {
 // undo writes the old values back, and waits until the consumers have them.
 func (p *pipeline) undo(ctx context.Context, t turn) error {
 	p.narrator.announceFailure(t)
-	record := t.state.Record
-	record.Undo(fmt.Sprintf("%.*s", steering.MaxFailure, p.narrator.describeFailure(t).Error()))
 	p.narrator.noteConsumers(ctx)
-	if err := p.recorder.writeBack(ctx, &record, p.backup); err != nil {
+	if err := p.takeBack(ctx, t); err != nil {
 		p.narrator.explainFailedUndo(err)
 		p.narrator.warnOfLeader(ctx, err)
 		return err
 	}
-	return p.awaitOldValues(ctx, t)
-}
-
-// awaitOldValues follows an undo or an abort, and returns how the command exits.
-func (p *pipeline) awaitOldValues(ctx context.Context, t turn) error {
 	fmt.Fprintln(p.app.Stderr, "the old values are back in the store")
 	if ctx.Err() == nil {
 		p.narrator.announceOldValues(ctx, p.steer(ctx, turn{state: t.state}))
 		p.narrator.nameEnded(ctx)
 	}
 	return cli.ExitStatus(wire.ExitRollout)
+}
+
+// takeBack writes the old values from memory, which needs no history. A node does it instead if this run has only
+// resumed the rollout, or if a hotfix has touched one of its keys. The node knows which keys nobody has written since.
+func (p *pipeline) takeBack(ctx context.Context, t turn) error {
+	record := t.state.Record
+	if t.step.Action == steering.Undo {
+		record.Undo(fmt.Sprintf("%.*s", steering.MaxFailure, p.narrator.describeFailure(t).Error()))
+		if err := p.recorder.writeBack(ctx, &record, p.backup); !isAboutOneKey(err) {
+			return err
+		}
+	}
+	err := p.abort(context.WithoutCancel(ctx), record.Token, record.Token, t.step.Failure.Reason(), client.NewRequestID()+rollouts.TakeOverMark)
+	if err != nil && !isOutage(err) && p.recorder.noticeEnd(ctx) {
+		return errEnded
+	}
+	if err == nil && t.step.Action == steering.Undo {
+		cli.Notef(p.app, "note: the keys that somebody has written during the rollout keep their values\n")
+	}
+	return err
+}
+
+// shareLock lets others write single keys under the prefix, until stop is called. Below level 8 it has no effect.
+func (p *pipeline) shareLock(ctx context.Context, record *records.Record) (stop func()) {
+	if p.hasToken || !record.AllowsWrites { // the caller relies on its own lock
+		return func() {}
+	}
+	sharing, err := p.client.Lock(ctx, fsm.SharingLock(p.prefix, record.Token), client.LockOptions{Holder: record.Holder})
+	if err != nil {
+		cli.Notef(p.app, "warning: other writes under %s must wait for this rollout: %v\n", term.Printable(p.prefix), err)
+		return func() {}
+	}
+	return func() { _ = sharing.Release(context.WithoutCancel(ctx)) } // if this fails, the lease ends by itself
 }
 
 // keepWorst leaves only the consumers that messages name.

@@ -176,6 +176,8 @@ func (p *preparation) previous(s *wire.RolloutStatus) uint64 {
 		return 0
 	case p.way == watchAgain && s.Revision != s.Rollout.Revision: // without stages, an abort would undo the later writes too
 		return 0
+	case s.Rollout.Stage == nil && !p.inherits && s.Revision > s.Rollout.Revision: // the same
+		return 0
 	}
 	return s.Rollout.Previous
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/configuration/rollouts/records"
-	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -66,20 +65,22 @@ func readRecord(ctx context.Context, c *cli.Caller, prefix string) (*records.Rec
 	return record, stored.Revision, nil
 }
 
-// writeBack writes the undo, unless any key of the tree has changed since the rollout began. The token
-// doesn't show that, because a hotfix of another key locks only that key. If the store can't check the
-// whole tree, for its size, the conditions of ops have to do.
+// writeBack writes the undo. The store refuses it if somebody has written or locked one of its keys.
 func (r *recorder) writeBack(ctx context.Context, record *records.Record, b *backup) error {
-	ops := b.undoOps(record.Revision)
-	reason := client.Reason(history.RollbackReason(record.Previous, rollouts.UndoReason))
-	_, err := r.write(ctx, record, ops, reason, client.IfConfigUnchanged(r.prefix, record.Revision))
-	if _, unknown := errors.AsType[*client.UnknownError](err); unknown {
-		return err
-	}
-	if refusal, ok := errors.AsType[*client.Problem](err); ok && refusal.Limit == fsm.LimitUnchangedKeys {
-		_, err = r.write(ctx, record, ops, reason)
-	}
+	_, err := r.write(ctx, record, b.undoOps(record.Revision), client.Reason(history.RollbackReason(record.Previous, rollouts.UndoReason)))
 	return err
+}
+
+// isAboutOneKey reports whether the store has refused a transaction only for what has happened to one of its keys.
+func isAboutOneKey(err error) bool {
+	refusal, ok := errors.AsType[*client.Problem](err)
+	switch {
+	case !ok || isOutage(err):
+		return false
+	case refusal.Code == wire.CodeStaleOwner:
+		return refusal.EnforcedBy != nil && refusal.EnforcedBy.Resource == refusal.Key
+	}
+	return refusal.Code == wire.CodeRevisionMismatch || refusal.Code == wire.CodeKeyNotFound
 }
 
 // write stores the record together with ops, and returns the revision. It continues after ctx has

@@ -142,8 +142,6 @@ func explainNode(r *wire.Rollout) string {
 	switch {
 	case r.Obstacle != "":
 		return "No node continues it, because " + term.Printable(r.Obstacle) + "\n"
-	case r.WaitsForPlace:
-		return fmt.Sprintf("It waits, because the leader already continues %d other rollouts. If the change fails, it is undone at once\n", rollouts.MaxContinued)
 	case r.Unattended:
 		return "The leader should continue it. Act only if nothing changes within a minute\n"
 	}

@@ -31,12 +31,7 @@ import (
 const TakeOverFlag = "take-over"
 
 // CompleteTakeOver must follow Complete.
-func (r *Flags) CompleteTakeOver(a *cli.App, f *plans.Flags) {
-	r.hasToken = a.Flags.Token != 0
-	if r.On && r.takesOver && !r.flags.Changed("wait") { // the lock of a job that was just killed must expire first
-		f.Wait = acceptWait
-	}
-}
+func (r *Flags) CompleteTakeOver(a *cli.App) { r.hasToken = a.Flags.Token != 0 }
 
 // insistsOnTakeOver reports whether the command line has asked for what is otherwise only a default.
 func (r *Flags) insistsOnTakeOver() bool {
@@ -229,23 +224,6 @@ func (s *setup) awaitRevert(ctx context.Context, plan *plans.Plan) error {
 	}
 	warnOfSickMachines(s.app, s.client, t.status)
 	return nil
-}
-
-// abortFailed undoes the change of a rollout that this run has resumed, and returns how the command exits.
-func (p *pipeline) abortFailed(ctx context.Context, t turn) error {
-	p.narrator.announceFailure(t)
-	p.narrator.noteConsumers(ctx)
-	record := t.state.Record
-	err := p.abort(context.WithoutCancel(ctx), record.Token, record.Token, t.step.Failure.Reason(), client.NewRequestID()+rollouts.TakeOverMark)
-	if err == nil {
-		return p.awaitOldValues(ctx, t)
-	}
-	if !isOutage(err) && p.recorder.noticeEnd(ctx) {
-		return errEnded
-	}
-	p.narrator.explainFailedUndo(err)
-	p.narrator.warnOfLeader(ctx, err)
-	return err
 }
 
 // abort ends the rollout with a token, and writes its old values back. own is the token of this run.

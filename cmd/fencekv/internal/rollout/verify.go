@@ -37,7 +37,7 @@ func (r *Flags) Verify(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.
 			return err
 		}
 	}
-	return a.WithToken(ctx, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error { return r.resume(ctx, a, c, p, token, f) })
+	return r.WithLock(ctx, a, c, prefix, f, func(ctx context.Context, token uint64) error { return r.resume(ctx, a, c, p, token, f) })
 }
 
 // VerifyLocked is Verify for a caller who has the lock. s comes from ReadToVerify, under the same lock.

@@ -186,13 +186,9 @@ export function wayOn(status, blamed = false) {
   return [node && h("p", node), nextRun(status, blamed)];
 }
 
-/** @param {{unattended?: boolean, obstacle?: string, waitsForPlace?: boolean}} rollout */
-function whatNodesDo({ unattended, obstacle, waitsForPlace }) {
+/** @param {{unattended?: boolean, obstacle?: string}} rollout */
+function whatNodesDo({ unattended, obstacle }) {
   if (obstacle) return `No node continues it, because ${obstacle}.`;
-  if (waitsForPlace) {
-    return "It waits until the leader has finished one of the others that it continues. " +
-      "The leader undoes it at once if it fails.";
-  }
   return unattended &&
     "The leader should continue it. Act only if nothing changes within a minute.";
 }
