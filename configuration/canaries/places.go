@@ -81,7 +81,7 @@ func (n *round) watch(place int) {
 	}
 	t.Departure = nil
 	writes := n.unreleased(n.s, t.Values)
-	hasBegun := slices.ContainsFunc(writes, m.has) || len(writes) == 0
+	hasBegun := n.hasBegun(m, t) || len(writes) == 0
 	isBroken := t.Failure == nil && len(writes) > 0 && m.failedBefore(writes[0])
 	if isBroken && n.replace(place, (*member).isHealthy) {
 		return
@@ -123,6 +123,20 @@ func (n *round) watch(place int) {
 	default:
 		n.addLaterWrites(place)
 	}
+}
+
+// hasBegun reports whether the report of a canary is about the writes of its trial. A refusal is not if it also covers
+// a write that the trial leaves out. That happens to an instance which becomes its own second canary.
+func (n *round) hasBegun(m *member, t *trial) bool {
+	if m.refusesValues() {
+		leftOut := upTo(t.Values.newest()).without(t.Values.union(n.released, m.inUse(n.s)))
+		for _, k := range n.keys {
+			if slices.ContainsFunc(k.writes, func(write uint64) bool { return leftOut.has(write) && m.has(write) }) {
+				return false
+			}
+		}
+	}
+	return slices.ContainsFunc(n.unreleased(n.s, t.Values), m.has)
 }
 
 // isUpToDate reports whether the report of a member is about some values, and not about earlier ones.
@@ -175,7 +189,7 @@ func (n *round) fillPlace(place int, last *member) {
 		t.Departure = &departure{LastReport: n.s.Revision(), AtMs: n.now.UnixMilli(), IsSuspect: true}
 		isReported := false
 		if last != nil {
-			hasBegun := slices.ContainsFunc(n.unreleased(n.s, t.Values), last.has)
+			hasBegun := n.hasBegun(last, t)
 			if last.isOrderly && !hasBegun && t.Failure == nil { // it has tried nothing
 				t.Values = nil
 				return

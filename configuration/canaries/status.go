@@ -182,11 +182,11 @@ func (l *lister) describe(r *record) (all []canary) {
 // describeCanary says how the canary of a trial is doing.
 func (l *lister) describeCanary(n *round, t *trial) wire.Canary {
 	c := wire.Canary{Name: "an earlier instance", State: wire.ConsumerTrying, Failing: t.Failure != nil}
-	m, writes, detail := n.canaryOf(t), n.unreleased(n.s, t.Values), ""
+	m, detail := n.canaryOf(t), ""
 	if m != nil {
 		c.Name = m.Name
 	}
-	hasBegun := m != nil && slices.ContainsFunc(writes, m.has)
+	hasBegun := m != nil && n.hasBegun(m, t)
 	const sickness = "fails its health check"
 	switch {
 	case m == nil || m.hasEnded:
