@@ -148,9 +148,11 @@ func (w *world) drawCourse(c *fleetChange) *fleetChange {
 			func() { w.damage(i, never) },
 			func() { w.killPipeline(c) },
 			func() {
-				if !strings.HasPrefix(other, c.prefix()) {
-					w.change(&fleetChange{layer: other, name: "color", method: "put"})
+				name := "color"
+				if strings.HasPrefix(other, c.prefix()) { // no key of the change
+					name = "flag"
 				}
+				w.change(&fleetChange{layer: other, name: name, method: "put"})
 			},
 		)()
 	}

@@ -167,6 +167,8 @@ func (w *world) drawInterruption() {
 		w.pass(expiry)
 		w.drawPause(noticedWithin)
 		w.writeBeside(w.repository.layer)
+	case 5, 6: // while the job still has its lock
+		w.writeBeside(w.repository.layer)
 	}
 }
 
@@ -352,36 +354,31 @@ func (c *fleetChange) wasPaused() bool { return c.pause.until.Load() != nil }
 func (w *world) isSettled() bool { return !w.repository.hasRunningJob() && !w.isCovered() }
 
 // isCovered reports whether a node must continue the latest rollout if its job is gone.
-func (w *world) isCovered() bool {
-	continues, _ := w.dutiesBefore(newestRevision)
-	return continues
-}
+func (w *world) isCovered() bool { return w.owesEndBefore(newestRevision) }
 
-// dutiesBefore says what a node owes to the latest rollout in the store before a revision. It may undo one that has no
-// end, and whose keys nobody has written since. It continues that unless other keys were written, and stages are left.
-func (w *world) dutiesBefore(before uint64) (continues, mayUndo bool) {
+// owesEndBefore reports whether a node must end the latest rollout in the store before a revision. It must if that has
+// no end, and later writes have left one of its keys.
+func (w *world) owesEndBefore(before uint64) bool {
 	records := slices.DeleteFunc(slices.Clone(w.repository.records), func(r storedRecord) bool { return r.revision >= before })
 	for _, r := range slices.Backward(records) {
 		if r.hasEnded() {
 			break
 		}
-		own, hasOthers := map[string]bool{}, false
+		own, hasWritten := map[string]bool{}, false
 		for _, s := range w.writes {
 			switch {
 			case !strings.HasPrefix(s.key, w.repository.layer), s.revision < r.revision, s.revision >= before:
 			case s.revision == r.revision:
-				own[s.key] = true
-			case own[s.key]:
-				return false, false
+				own[s.key], hasWritten = true, true
 			default:
-				hasOthers = true
+				delete(own, s.key)
 			}
 		}
-		if len(own) > 0 {
-			return !hasOthers || !records[len(records)-1].holdsBack(), true
+		if hasWritten {
+			return len(own) > 0
 		}
 	}
-	return false, false
+	return false
 }
 
 func (w *world) noteRecord(k wire.WatchedKey) {
@@ -406,10 +403,8 @@ func (w *world) noteRecord(k wire.WatchedKey) {
 // checkEndByNode is called when the model has seen the keys that were written together with the record.
 func (w *world) checkEndByNode(c *fleetChange, end storedRecord) {
 	tally.add("checked: a node has ended a rollout as "+end.Phase, 1)
-	continues, mayUndo := w.dutiesBefore(end.revision)
-	mayEnd := continues || mayUndo && end.Phase == wire.PhaseRolledBack
 	switch {
-	case time.Since(w.failover) > election && !mayEnd: // the model's two watches may differ until then
+	case time.Since(w.failover) > election && !w.owesEndBefore(end.revision): // the model's two watches may differ until then
 		w.breaks(orphanEnds, "a node has ended a rollout that it must leave alone")
 	case end.Phase == wire.PhaseDone:
 		w.checkSuccess(c, end.at)

@@ -83,7 +83,7 @@ type storedWrite struct {
 // settings are the values of a program, by name.
 type settings map[string]string
 
-var settingNames = []string{"color", "limit", "password", "shape", "size"}
+var settingNames = []string{"color", "flag", "limit", "password", "shape", "size"}
 
 // firstValues begins the values that keys have before any change.
 const firstValues = "first-"
