@@ -126,17 +126,19 @@ func TestHistoryWithoutMarks(t *testing.T) {
 	})
 }
 
-// If this fails, apply reverts a hotfix that has arrived while it waited for the lock.
+// If this fails, apply or import reverts a hotfix that has arrived while it waited for the lock.
 func TestHotfixDuringWaitForLock(t *testing.T) {
-	for flags, want := range map[string]struct {
+	for command, want := range map[string]struct {
 		code    int
 		pattern string
 	}{
-		"":                           {wire.ExitUsage, "would revert a hotfix"},
-		"-o json":                    {wire.ExitUsage, `(?s)"refused":true.*would revert a hotfix`},
-		"--replace-hotfix app/extra": {4, "app/extra has got another hotfix meanwhile"},
+		"import - app/":                           {wire.ExitUsage, "would revert a hotfix"},
+		"import - app/ --replace-hotfix extra":    {4, "app/extra has got another hotfix meanwhile"},
+		"apply TARGET":                            {wire.ExitUsage, "would revert a hotfix"},
+		"apply TARGET -o json":                    {wire.ExitUsage, `(?s)"refused":true.*would revert a hotfix`},
+		"apply TARGET --replace-hotfix app/extra": {4, "app/extra has got another hotfix meanwhile"},
 	} {
-		t.Run(flags, func(t *testing.T) {
+		t.Run(command, func(t *testing.T) {
 			inCompany(t, func(c *company) {
 				ctx, kv := c.t.Context(), c.store.Client()
 				c.fencekv("apply "+c.targetOfVersion(2, "{a: old, extra: 100}", "rollout: false"), "", 0, "")
@@ -144,7 +146,8 @@ func TestHotfixDuringWaitForLock(t *testing.T) {
 				if err != nil {
 					c.t.Fatal(err)
 				}
-				j := c.launch("apply "+flags+" "+c.targetOfVersion(2, "{a: new, extra: 100}"), "")
+				const values = "{a: new, extra: 100}"
+				j := c.launch(strings.Replace(command, "TARGET", c.targetOfVersion(2, values), 1), values)
 				time.Sleep(time.Second)
 				_, err = kv.Put(ctx, "app/extra", []byte("10"), client.Fence(lease.Token()))
 				if err := errors.Join(err, lease.Release(ctx)); err != nil {

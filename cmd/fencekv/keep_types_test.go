@@ -157,8 +157,7 @@ func (e *editor) editExport() {
 		old = string(quote) + old + string(quote) // the edit drops the quotes
 	}
 	file = above + name + strings.Replace(rest, old, v.Text, 1)
-	command := oneOf(e.random, []string{"apply", e.mayRevert(key)}, []string{"import"})
-	e.fencekv([]byte(file), append(command, "-", e.prefix+folder, "--format", format)...)
+	e.fencekv([]byte(file), oneOf(e.random, "apply", "import"), e.mayRevert(key), "-", e.prefix+folder, "--format", format)
 	e.fencekv([]byte(file), "diff", "-", e.prefix+folder, "--format", format, "--exit-code")
 }
 

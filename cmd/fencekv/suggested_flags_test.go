@@ -23,7 +23,7 @@ import (
 // excusedFlags are the flags that a command may name without having them.
 var excusedFlags = map[string]string{
 	// They are in shared code, behind a condition that the command never meets.
-	"import": "exclude override prune replace-hotfix",
+	"import": "exclude in-parts override prune",
 	"dev":    "bake expand min-consumers override rollout-timeout stages",
 
 	// The words around them say which other command is meant.

@@ -19,12 +19,9 @@ func RollbackReason(to uint64, why string) string {
 	return fmt.Sprint(rollbackReason, to, ": ", why)
 }
 
-// HasRollbackReason reports whether a reason is one that RollbackReason returns.
-func HasRollbackReason(reason string) bool { return strings.HasPrefix(reason, rollbackReason) }
-
-// hasTreeRollbackReason is like HasRollbackReason, and also knows those of RevertReason.
+// hasTreeRollbackReason reports whether a reason is one that RollbackReason or RevertReason returns.
 func hasTreeRollbackReason(reason string) bool {
-	return HasRollbackReason(reason) || strings.HasPrefix(reason, revertReason)
+	return strings.HasPrefix(reason, rollbackReason) || strings.HasPrefix(reason, revertReason)
 }
 
 // IsRollback reports whether the rollback of a tree has written v. A value from before level 3 has no

@@ -16,8 +16,8 @@ const (
 	AbortHolder = "rollout abort"      // holds the lock for the abort of a stuck rollout
 
 	// These end the request ID of an abort.
-	AbortMark    = "-abort"        // somebody has asked for it
-	TakeOverMark = "-abort-target" // apply has decided on it; each mark of apply ends in -target
+	AbortMark    = history.AbortMark // somebody has asked for it
+	TakeOverMark = history.UndoMark  // apply has decided on it
 )
 
 // A retention can keep any number of values, so these limit the work of one request.

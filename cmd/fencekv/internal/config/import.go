@@ -18,12 +18,14 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treecheck"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/calltrace"
 )
 
 func ImportCommand(a *cli.App) *cobra.Command {
-	var f plans.Flags
+	f := plans.Flags{IsImport: true}
 	cmd := &cobra.Command{
 		Use:   "import FILE|DIR|- PREFIX/",
 		Short: "Load the values of a file one by one, however many there are",
@@ -35,17 +37,21 @@ still written. The exit code is then that of the last refusal. Readers can see a
 part of the values, except of those that a tree schema accepts together.
 
 Keys that already have their value are left alone, so you can run it again. To
-change keys together, or to delete those that are not in the file, use apply.`,
+change keys together, or to delete those that are not in the file, use apply.
+
+If the file would revert a hotfix, import writes nothing, and names the keys.
+Here, --replace-hotfix also takes PREFIX/, for all keys except passwords.`,
 		Example:           "  fencekv import customers.json customers/",
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteFiles, cli.CompleteKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return importFile(cmd.Context(), a, args[0], args[1], &f)
+			return trees.Report(a, importFile(cmd.Context(), a, args[0], args[1], &f))
 		},
 	}
 	f.DefineFormat(cmd)
 	f.DefineRecordKinds(cmd)
 	f.DefineFull(cmd)
+	f.DefineReplaceHotfix(cmd)
 	cmd.Flags().BoolVar(&f.Dry, "dry-run", false, "only show what would change")
 	cmd.Flags().StringVar(&f.Reason, "reason", "", "`text` kept in the history")
 	cli.DefineWait(cmd, &f.Wait)
@@ -53,7 +59,7 @@ change keys together, or to delete those that are not in the file, use apply.`,
 }
 
 func importFile(ctx context.Context, a *cli.App, path, prefix string, f *plans.Flags) error {
-	if err := trees.ParsePrefix(prefix); err != nil {
+	if err := cmp.Or(trees.ParsePrefix(prefix), f.CheckExceptions()); err != nil {
 		return err
 	}
 	if err := a.CheckLock(prefix); err != nil {
@@ -81,22 +87,30 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *plans.F
 		cli.NoteCauses(a, warnings)
 		return err
 	}
+	if err := p.CheckHotfixes(ctx, a, f); err != nil {
+		return cli.AsRefusal(err)
+	}
 	p.NoteOthers(ctx, a, f)
 	if f.Dry || len(p.Changes) == 0 {
-		if err = p.Show(ctx, a, f); err == nil {
+		if err = cmp.Or(p.Show(ctx, a, f), p.Refused); err == nil {
 			f.NoteHeld(a)
 		}
 		return err
 	}
+	if p.Refused != nil {
+		return p.Refused
+	}
 	p.NoteFiles(a, f)
 	return cli.AsRefusal(a.WithToken(ctx, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error {
-		if !p.Have.IsCurrent(ctx, c.Client) { // the previous holder of the lock may have changed keys
-			reviewed := p
-			if p, err = plans.New(ctx, c.Client, want, prefix, false); err != nil {
-				return err
-			}
-			p.NoteHotfixesSince(ctx, a, f, reviewed)
+		reviewed := p // the previous holder of the lock may have changed keys
+		if p, err = reviewed.RefreshChecked(ctx, a, c, f); err != nil {
+			return err
 		}
+		if p.Refused != nil {
+			return p.Refused
+		}
+		p.NoteHotfixesSince(ctx, a, f, reviewed)
+		ctx = calltrace.WithIDSuffix(ctx, history.PlanMark)
 		sent, hide := a.Progress.ShowCount("writing the values", len(p.Changes))
 		defer hide()
 		run := &importRun{

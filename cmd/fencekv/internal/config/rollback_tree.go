@@ -16,6 +16,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/calltrace"
 )
 
 // treeRollback is one run of rollback PREFIX/.
@@ -263,7 +264,7 @@ func (r *treeRollback) commit(ctx context.Context, plan *client.RollbackPlan, re
 	if r.only != nil {
 		to = 0
 	}
-	done, err := r.caller.Rollback(ctx, r.prefix, to,
+	done, err := r.caller.Rollback(calltrace.WithIDSuffix(ctx, r.chooseMark(ctx, to)), r.prefix, to,
 		r.options(client.Fence(token), client.IfUnchanged(r.prefix, reviewed), client.RequestID(r.write.RequestID))...)
 	if unknown, ok := errors.AsType[*client.UnknownError](err); ok {
 		unknown.RequestBase = &reviewed // for the flags that the advice names
@@ -295,4 +296,18 @@ func (r *treeRollback) suggestRest(plan *client.RollbackPlan) string {
 		return r.app.Flags.Suggest(command, r.prefix)
 	}
 	return r.app.Flags.Suggest(command, r.prefix, wire.FormatNumber(plan.To))
+}
+
+// chooseMark tells a hotfix from a script that takes back its own changes, under the lock that it has made them with.
+// Such a script may try them again.
+func (r *treeRollback) chooseMark(ctx context.Context, to uint64) string {
+	token := r.app.Flags.Token
+	if token == 0 || r.only != nil {
+		return history.RollbackMark
+	}
+	since, err := trees.ReadChanges(ctx, r.caller.Client, r.prefix, 0, client.AfterRevision(to))
+	if err != nil || slices.ContainsFunc(since.Changes, func(c wire.TreeChange) bool { return c.Token != token }) {
+		return history.RollbackMark
+	}
+	return history.ScriptUndoMark
 }

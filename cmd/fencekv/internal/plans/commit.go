@@ -12,6 +12,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/calltrace"
 )
@@ -39,7 +40,7 @@ func (p *Plan) Commit(ctx context.Context, a *cli.App, c *client.Client, token u
 	defer hide()
 	calls, cancel := withGrace(ctx)
 	defer cancel()
-	calls = calltrace.WithIDSuffix(calls, targetMark) // a saved plan has its own IDs, see Saved.requestID
+	calls = calltrace.WithIDSuffix(calls, history.PlanMark) // a saved plan has its own IDs, see Saved.requestID
 	partOf := client.PartOf("")
 	if f.InParts || p.byFolder { // even a single part may be the rest of an earlier run
 		partOf = p.PartOf(f)

@@ -13,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/briefid"
 	"github.com/fencekv/fencekv/test/kit/bubble"
@@ -84,7 +85,7 @@ func TestMarkedWriteRestarts(t *testing.T) {
 		var ids [2]string
 		for i, header := range f.txns {
 			ids[i] = strings.Trim(header.Get(wire.HeaderRequestID), `"`)
-			if !isMarked(ids[i]) || !briefid.Is(ids[i]) || len(ids[i]) != len(client.NewRequestID()) {
+			if !history.HasMark(ids[i], history.PlanMark) || !briefid.Is(ids[i]) || len(ids[i]) != len(client.NewRequestID()) {
 				t.Errorf("the ID %q must be marked, brief and of the usual length", ids[i])
 			}
 			if header.Get(wire.HeaderRequestBase) == "" {

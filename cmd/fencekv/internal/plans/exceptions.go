@@ -16,8 +16,13 @@ var ExceptionFlags = []string{ReplaceHotfixFlag, treefile.AcceptFlag}
 
 // DefineExceptions defines ExceptionFlags.
 func (f *Flags) DefineExceptions(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVar(&f.replaceHotfixes, ReplaceHotfixFlag, nil, "let the plan replace the hotfix of this `key`; repeat it for each key")
+	f.DefineReplaceHotfix(cmd)
 	cmd.Flags().StringArrayVar(&f.acceptedFiles, treefile.AcceptFlag, nil, "let this `file` replace all its stored keys; repeat it for each file")
+}
+
+// DefineReplaceHotfix defines ReplaceHotfixFlag.
+func (f *Flags) DefineReplaceHotfix(cmd *cobra.Command) {
+	cmd.Flags().StringArrayVar(&f.replaceHotfixes, ReplaceHotfixFlag, nil, "let the plan replace the hotfix of this `key`; repeat it for each key")
 }
 
 // CheckExceptions returns an error if one of ExceptionFlags names nothing.

@@ -30,9 +30,8 @@ func (p *Plan) NoteOthers(ctx context.Context, a *cli.App, f *Flags) {
 	if len(p.Changes) == 0 {
 		return
 	}
-	p.noteHotfixes(ctx, f.notes(a), 0)
 	if p.hotfixes != nil {
-		p.noteUnusedKeys(f.notes(a), f)
+		p.noteHotfixes(ctx, a, f)
 	}
 	if f.HasNotes(a) {
 		trees.NoteLocks(ctx, a, p.client, p.Have.Prefix)

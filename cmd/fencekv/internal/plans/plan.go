@@ -38,7 +38,8 @@ type Flags struct {
 	Reason string
 	Wait   time.Duration
 
-	Run runs.Run // only apply has it
+	Run      runs.Run // only apply has it
+	IsImport bool
 
 	// Only delete has these.
 	Options []client.WriteOption // for each transaction
@@ -95,7 +96,7 @@ func (p *Plan) Refresh(ctx context.Context, f *Flags) (next *Plan, err error) {
 	return next, nil
 }
 
-// RefreshChecked is Refresh for apply, under its lock. It repeats those checks of the review that the lock doesn't
+// RefreshChecked is Refresh under the lock. It repeats those checks of the review that the lock doesn't
 // make. The review of a plan without changes had nothing to check, so then it makes all of them.
 func (p *Plan) RefreshChecked(ctx context.Context, a *cli.App, c *cli.Caller, f *Flags) (*Plan, error) {
 	next, err := p.Refresh(ctx, f)

@@ -12,6 +12,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/configuration/history"
 )
 
 // Saved is a plan from a file. It applies only while the tree under its prefix is unchanged, except by the
@@ -179,7 +180,7 @@ func (s *Saved) options(done progress, token uint64) []client.WriteOption {
 }
 
 func (s *Saved) requestID(applied int, token uint64) string {
-	return fmt.Sprintf("%s%d-%d%s", s.id(), applied, token, targetMark)
+	return fmt.Sprintf("%s%d-%d%s", s.id(), applied, token, history.PlanMark)
 }
 
 func (s *Saved) mask() mask {

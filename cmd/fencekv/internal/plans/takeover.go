@@ -11,7 +11,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
-	"github.com/fencekv/fencekv/configuration/rollouts"
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/text/document"
 )
@@ -19,12 +19,15 @@ import (
 // A plan promises a tree: the one that it has read, with its changes. If a stuck rollout is aborted in between, the
 // way to that tree also has those changes of the rollout that the plan keeps.
 
+// TakenOverReason is the reason of the abort that makes way for a new change.
+const TakenOverReason = "a new change has taken it over"
+
 // AbortID returns the request ID for the abort that makes way for the plan. token is that of the aborted rollout.
 func (p *Plan) AbortID(token uint64) string {
 	if p.saved == nil {
-		return client.NewRequestID() + rollouts.TakeOverMark
+		return client.NewRequestID() + history.UndoMark
 	}
-	return fmt.Sprintf("%s%d-%s%s", p.saved.abortID(), token, client.NewRequestID(), rollouts.TakeOverMark)
+	return fmt.Sprintf("%s%d-%s%s", p.saved.abortID(), token, client.NewRequestID(), history.UndoMark)
 }
 
 // abortID begins the request IDs of AbortID. By them, a later run knows that the abort has not outdated the plan.

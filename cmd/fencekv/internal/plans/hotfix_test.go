@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/configuration/history"
-	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -19,42 +18,23 @@ func parsePast(writes, planned string) keyPast {
 	for i, text := range strings.Fields(writes) {
 		how, value, _ := strings.Cut(text, "=")
 		n := uint64(i + 1)
-		w := keyWrite{ValueMeta: wire.ValueMeta{Version: n, Revision: 10 * n, Token: n + 1, RequestID: "1"}}
+		w := keyWrite{ValueMeta: wire.ValueMeta{Version: n, Revision: 10 * n}}
 		w.isPlanned, w.isCurrent = value == planned, value == current
-		endsRollout := func(why string) {
-			w.Reason = history.RollbackReason(1, why)
-			past.writes[i-1].hasFailed = true
-		}
 		switch how {
 		case "target":
-			w.origin = byApplier
+			w.origin = history.ByApplier
 		case "other":
-			w.origin = byOther
+			w.origin = history.ByOther
 		case "pipeline":
-			w.origin = byPipeline
+			w.origin = history.ByPipeline
 		case "aborted": // after a hotfix had replaced it
-			w.origin, w.hasFailed = byApplier, true
+			w.origin, w.hasFailed = history.ByApplier, true
 		case "colleague":
 			w.Author = "colleague"
-		case "rollback":
-			endsRollout(rollouts.UndoReason) // as somebody may type it
+		case "rollback", "abort":
+			w.Reason, past.writes[i-1].hasFailed = history.RollbackReason(1, ""), true
 		case "undo":
-			endsRollout(rollouts.UndoReason)
-			w.Token = n
-		case "script":
-			w.Reason, w.Token = history.RollbackReason(1, "slow"), n
-		case "abort":
-			endsRollout("slow")
-			w.Token = n
-		case "abort-stuck":
-			endsRollout("slow")
-			w.Holder = rollouts.AbortHolder
-		case "abort-in-our-words":
-			endsRollout(TakenOverReason)
-			w.Holder, w.RequestID = rollouts.AbortHolder, "1"+rollouts.AbortMark
-		case "take-over":
-			endsRollout(TakenOverReason)
-			w.RequestID += rollouts.TakeOverMark
+			w.Reason, past.writes[i-1].hasFailed, w.origin = history.RollbackReason(1, ""), true, history.ByUndo
 		}
 		past.writes = append(past.writes, w)
 	}
@@ -91,11 +71,9 @@ func TestJudgeHotfix(t *testing.T) {
 
 		// Undone writes hide no hotfix, and are none.
 		{"target=1 target=2 undo=1", "2", marked, false, noHotfix, 0},
-		{"target=1 target=2 script=1", "2", marked, false, noHotfix, 0},
-		{"target=1 target=2 take-over=1", "2", marked, false, noHotfix, 0},
 		{"target=1 undo=-", "1", marked, false, noHotfix, 0},
 		{"target=1 put=2 undo=1", "2", marked, false, noHotfix, 0},
-		{"target=1 put=2 target=1 undo=2 target=1 take-over=2", "1", marked, false, revertsHotfix, 20},
+		{"target=1 put=2 target=1 undo=2 target=1 undo=2", "1", marked, false, revertsHotfix, 20},
 		{"target=1 put=2 target=3 undo=2", "3", marked, false, setsNewValue, 20},
 		{"target=1 target=2 undo=1 put=3", "2", marked, false, revertsHotfix, 40},
 		{"target=1 put=2 target=3 undo=2 put=4", "1", marked, false, revertsHotfix, 50},
@@ -106,8 +84,6 @@ func TestJudgeHotfix(t *testing.T) {
 
 		// An abort that somebody has asked for is a hotfix.
 		{"target=1 target=2 abort=1", "2", marked, false, revertsHotfix, 30},
-		{"target=1 target=2 abort-stuck=1", "2", marked, false, revertsHotfix, 30},
-		{"target=1 target=2 abort-in-our-words=1", "2", marked, false, revertsHotfix, 30},
 		{"target=1 abort=-", "1", marked, false, revertsHotfix, 20},
 		{"target=1 target=- abort=1", "-", marked, false, revertsHotfix, 30},
 		{"target=1 target=2 abort=1", "3", marked, false, setsNewValue, 30},
@@ -153,47 +129,20 @@ func TestJudgeHotfix(t *testing.T) {
 		{"put=1", "-", byHandOnly, false, noHotfix, 0},
 
 		// The limits.
-		{"... put=2 put=3", "1", marked, false, lacksHistory, 20},
-		{"... put=2 put=3", "-", marked, false, lacksHistory, 20},
+		{"... put=2 put=3", "1", marked, false, mayRevertHotfix, 20},
+		{"... put=2 put=3", "-", marked, false, mayRevertHotfix, 20},
+		{"... put=2 target=3 undo=2", "1", marked, false, mayRevertHotfix, 10},
+		{"... other=2 other=3", "1", marked, false, lacksHistory, 20},
+		{"... target=2 target=3", "1", marked, false, noHotfix, 0},
 		{"... put=2 put=3", "2", marked, false, revertsHotfix, 20},
 		{"... target=1 put=2", "3", marked, false, setsNewValue, 20},
 		{"... target=1 undo=2", "1", marked, false, lacksHistory, 20},
 	} {
 		past := parsePast(c.writes, c.planned)
-		past.isPassword = c.isPassword
+		past.setsPassword = c.isPassword
 		if got, write := judgeHotfix(past, c.prefix); got != c.want || write.Revision != c.revision {
 			t.Errorf("%q and then %s, with %+v: got %q of revision %d, want %q of %d", c.writes, c.planned, c.prefix, got, write.Revision, c.want, c.revision)
 		}
-	}
-}
-
-// If this fails, an undo by the leader or by a take-over of 0.11.0 blocks merges. Stored data has these texts.
-func TestStoredUndosAreNoHotfixes(t *testing.T) {
-	for _, why := range []string{
-		"a new change has taken it over",
-		"its pipeline was stopped, or its check has failed",
-		"its pipeline has lost the lock",
-		"a consumer has failed with the change",
-		"a stage can't succeed",
-		"the consumers that had the change have stopped",
-		"no process of a service has stayed up for the bake",
-		"the consumers have made no progress within the timeout",
-	} {
-		undo := wire.ValueMeta{Token: 2, Holder: "rollout abort", Reason: "rollback to revision 7: " + why}
-		if !isUndoOf(keyWrite{ValueMeta: wire.ValueMeta{Token: 1}}, keyWrite{ValueMeta: undo}) {
-			t.Errorf("%q counts as a hotfix", why)
-		}
-	}
-}
-
-// If this fails, two people with one role take back each other's changes without a warning.
-func TestAuthorIsThePerson(t *testing.T) {
-	ann, bob := wire.Person{ID: "ann"}, wire.Person{ID: "bob"}
-	if authorOf("oncall", ann) == authorOf("oncall", bob) {
-		t.Error("two people count as one author")
-	}
-	if authorOf("oncall", ann) != authorOf(ann.ID, ann) {
-		t.Error("a person's write and their whoami count as two authors")
 	}
 }
 
@@ -202,6 +151,29 @@ func TestVersionBeforeHotfix(t *testing.T) {
 	for writes, want := range map[string]uint64{"target=1 target=2 put=3": 2, "target=1 aborted=2 put=3": 1, "aborted=2 put=3": 0} {
 		if got := parsePast(writes, "2").versionBeforeHotfix(); got != want {
 			t.Errorf("%q: got version %d, want %d", writes, got, want)
+		}
+	}
+}
+
+// If this fails, a refusal blames a good commit, or advises a command that brings a bad value back.
+func TestIsRolledBack(t *testing.T) {
+	for reason, want := range map[string]bool{
+		"rollback to v1":                           true,
+		"rollback to v1: outage":                   true,
+		history.RollbackReason(19, "outage"):       true,
+		history.RevertReason([]uint64{20}, ""):     true,
+		history.RevertReason([]uint64{40, 20}, ""): true,
+
+		"rollback to v3":                       false,
+		history.RollbackReason(30, ""):         false,
+		history.RevertReason([]uint64{40}, ""): false,
+		"rollback to v1.9 of the image":        false,
+		"rollback to v1 of the API":            false,
+	} {
+		past := parsePast("target=1 target=2 put=3 put=4 put=5", "2") // the plan repeats v2, of revision 20
+		past.writes[0].Reason = reason
+		if got := past.isRolledBack(prefixPast{}); got != want {
+			t.Errorf("%q: got %v, want %v", reason, got, want)
 		}
 	}
 }
