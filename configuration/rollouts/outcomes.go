@@ -14,10 +14,6 @@ import (
 const (
 	UndoReason  = "the rollout failed" // ends the reason of a pipeline's undo
 	AbortHolder = "rollout abort"      // holds the lock for the abort of a stuck rollout
-
-	// These end the request ID of an abort.
-	AbortMark    = history.AbortMark // somebody has asked for it
-	TakeOverMark = history.UndoMark  // apply has decided on it
 )
 
 // A retention can keep any number of values, so these limit the work of one request.
@@ -149,7 +145,7 @@ func isUndoOf(v, next *fsm.Value) bool {
 		return false
 	}
 	borrowsToken := next.Token == v.Token && next.Author != v.Author // as the abort of a running rollout does
-	isAbort := next.Holder == AbortHolder || strings.HasSuffix(next.RequestID, AbortMark) || strings.HasSuffix(next.RequestID, TakeOverMark)
+	isAbort := next.Holder == AbortHolder || strings.HasSuffix(next.RequestID, history.AbortMark) || strings.HasSuffix(next.RequestID, history.UndoMark)
 	return borrowsToken || isAbort || strings.HasSuffix(next.Reason, ": "+UndoReason)
 }
 

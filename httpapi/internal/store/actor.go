@@ -43,7 +43,12 @@ func (a *Actor) Decide(ctx context.Context, command *fsm.Command) (fsm.Decision,
 
 // Step is Decide for an operation that is never sent again.
 func (a *Actor) Step(ctx context.Context, op fsm.Op, reason string) (fsm.Decision, error) {
-	request := fsm.Request{ID: randomid.New(), Reason: reason, Author: a.Who.Principal, Credential: a.Who.Credential, Issued: a.Who.Issued}
+	return a.MarkedStep(ctx, op, reason, "")
+}
+
+// MarkedStep is Step with a request ID that ends in a mark of package history.
+func (a *Actor) MarkedStep(ctx context.Context, op fsm.Op, reason, mark string) (fsm.Decision, error) {
+	request := fsm.Request{ID: randomid.New() + mark, Reason: reason, Author: a.Who.Principal, Credential: a.Who.Credential, Issued: a.Who.Issued}
 	return a.Decide(ctx, fsm.NewCommand(request, op))
 }
 

@@ -23,10 +23,10 @@ func (r *run) actor() *store.Actor { return r.leader.Submitter.ActorFor(r.princi
 
 // store replaces the record that was last read.
 func (r *run) store(ctx context.Context, record *records.Record) error {
-	return r.commit(ctx, r.live.Rewrite(r.state, r.prefix, record), store.BriefLock{Holder: rollouts.NodeHolder})
+	return r.commit(ctx, r.live.Rewrite(r.state, r.prefix, record), store.BriefLock{Holder: rollouts.NodeHolder}, "")
 }
 
-// undo is store with the old values. It has the holder and the reason of an abort, or plans would take it for a hotfix.
+// undo is store with the old values. Without its mark, plans would take it for a hotfix.
 func (r *run) undo(ctx context.Context, record *records.Record, failure steering.Failure, status *wire.RolloutStatus) error {
 	changes, err := r.leader.PlanAbort(r.state, r.prefix, r.live)
 	if err != nil {
@@ -36,17 +36,17 @@ func (r *run) undo(ctx context.Context, record *records.Record, failure steering
 	r.actor().AuditRestored(changes)
 	txn := r.live.Rewrite(r.state, r.prefix, record)
 	rollouts.AddUndo(r.state, txn, changes)
-	return r.commit(ctx, txn, store.BriefLock{Holder: rollouts.AbortHolder, Reason: history.RollbackReason(record.Previous, failure.Reason())})
+	return r.commit(ctx, txn, store.BriefLock{Holder: rollouts.AbortHolder, Reason: history.RollbackReason(record.Previous, failure.Reason())}, history.UndoMark)
 }
 
-func (r *run) commit(ctx context.Context, txn *fsm.Txn, lock store.BriefLock) error {
+func (r *run) commit(ctx context.Context, txn *fsm.Txn, lock store.BriefLock, mark string) error {
 	if !r.turn.hasCome() {
 		return errGivesWay
 	}
 	actor := r.actor()
 	d, err := r.turn.take(ctx, r.leader, actor, lock, func(ctx context.Context, token uint64) (fsm.Decision, error) {
 		txn.Tokens = []uint64{token}
-		return actor.Step(ctx, txn, lock.Reason)
+		return actor.MarkedStep(ctx, txn, lock.Reason, mark)
 	})
 	if err := r.errorOf(&d, err); err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/calltrace"
@@ -101,7 +102,7 @@ func abort(ctx context.Context, a *cli.App, c *cli.Caller, prefix, reason string
 		return err
 	}
 	r := s.Rollout
-	_, err = cli.Call(calltrace.WithIDSuffix(ctx, rollouts.AbortMark), c, func(ctx context.Context) (*client.Committed, error) {
+	_, err = cli.Call(calltrace.WithIDSuffix(ctx, history.AbortMark), c, func(ctx context.Context) (*client.Committed, error) {
 		return c.AbortRollout(ctx, prefix, wire.EndRollout{Token: r.Token, Holder: cli.DefaultHolder(a)}, client.Reason(reason))
 	})
 	if client.CodeOf(err) == wire.CodeCompacted && trees.IsUnderWay(r) {

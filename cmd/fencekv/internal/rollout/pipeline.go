@@ -16,6 +16,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/configuration/rollouts/records"
 	"github.com/fencekv/fencekv/configuration/steering"
@@ -242,7 +243,7 @@ func (p *pipeline) takeBack(ctx context.Context, t turn) error {
 			return err
 		}
 	}
-	err := p.abort(context.WithoutCancel(ctx), record.Token, record.Token, t.step.Failure.Reason(), client.NewRequestID()+rollouts.TakeOverMark)
+	err := p.abort(context.WithoutCancel(ctx), record.Token, record.Token, t.step.Failure.Reason(), client.NewRequestID()+history.UndoMark)
 	if err != nil && !isOutage(err) && p.recorder.noticeEnd(ctx) {
 		return errEnded
 	}

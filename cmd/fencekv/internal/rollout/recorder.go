@@ -13,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/configuration/rollouts/records"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/calltrace"
 )
 
 var (
@@ -67,6 +68,7 @@ func readRecord(ctx context.Context, c *cli.Caller, prefix string) (*records.Rec
 
 // writeBack writes the undo. The store refuses it if somebody has written or locked one of its keys.
 func (r *recorder) writeBack(ctx context.Context, record *records.Record, b *backup) error {
+	ctx = calltrace.WithIDSuffix(ctx, history.UndoMark)
 	_, err := r.write(ctx, record, b.undoOps(record.Revision), client.Reason(history.RollbackReason(record.Previous, rollouts.UndoReason)))
 	return err
 }
