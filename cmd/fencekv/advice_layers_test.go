@@ -132,13 +132,3 @@ func TestHeldOverrideHidesNoConsumer(t *testing.T) {
 		<-override.done
 	})
 }
-
-// If this fails, the store may forget a deleted key that waiting consumers and an abort still need.
-func TestStagedDeleteNeedsRetention(t *testing.T) {
-	inCompany(t, func(c *company) {
-		c.fencekv(inStages+" --prune", "a: new", wire.ExitUsage, `(?s)deletes 1 key.*Nothing was changed.*fencekv policy set app/ --retention`)
-		c.fencekv("get app/extra", "", 0, "^1")
-		c.fencekv("policy set app/ --retention 30d", "", 0, "")
-		c.launch(inStages+" --prune", "a: new").ends(0, "rolled out: 4 of 4")
-	})
-}

@@ -55,15 +55,6 @@ func TestApplyWritesWhatItCannotRollOut(t *testing.T) {
 			}
 		})
 	})
-	t.Run("no retention", func(t *testing.T) {
-		inCompany(t, func(c *company) {
-			c.fencekv("apply - app/ --prune --rollout --stages 1", "a: new", wire.ExitUsage, "can't hold the change back")
-			c.launch("apply - app/ --prune", "a: crash").ends(wire.ExitRollout, "(?s)all instances get the change at once.*--retention.*the old values are back")
-			time.Sleep(time.Minute)
-			c.have("extra=1", "w1", "w2", "w3", "w4")
-			c.launch("apply - app/ --prune --rollout", "a: new").ends(0, "(?s)all instances get the change at once.*rolled out: 4 of 4")
-		})
-	})
 	t.Run("no right", func(t *testing.T) {
 		inShop(t, func(s *shop) {
 			file := filepath.Join(s.t.TempDir(), "writer")

@@ -42,13 +42,11 @@ func TestDryRunOfRollout(t *testing.T) {
 			fmt.Fprintf(&large, "k%d: 1\n", i)
 		}
 		for _, dry := range []string{" --dry-run", ""} {
-			c.fencekv(inStages+" --prune"+dry, "a: new", wire.ExitUsage, "(?s)it deletes 1 key.*--retention 30d")
 			c.fencekv(inStages+dry, large.String(), wire.ExitUsage, "too large")
 		}
 		// The fleet may be another one by the time of the release.
 		c.fencekv(inStages+" --dry-run --min-consumers 9", "a: new", 0, "warning: .*has 4 consumers")
-		c.fencekv(inStages+" --dry-run --min-consumers 9 --prune", "a: new", wire.ExitUsage, "--retention 30d")
-		c.fencekv("policy set app/ --retention 1h", "", 0, "")
+		c.fencekv(inStages+" --dry-run --min-consumers 9", large.String(), wire.ExitUsage, "too large")
 		c.mentions(inStages+" --prune --dry-run", "a: new", "warning", false)
 		c.fencekv("get app/a", "", 0, "^old")
 	})

@@ -391,6 +391,44 @@ func TestStagesNeedHistory(t *testing.T) {
 	})
 }
 
+// If this fails, a change that also deletes a key breaks all instances at once, unless somebody has set a retention.
+func TestDeleteHasStages(t *testing.T) {
+	inCompany(t, func(c *company) {
+		j := c.launch("apply - app/ --prune", "a: crash")
+		time.Sleep(3 * time.Second)
+		c.start("w5", "app/")
+		c.have("extra=1", "w2", "w3", "w4", "w5")
+		j.ends(wire.ExitRollout, "the old values are back")
+		c.victimsAre("w1")
+		time.Sleep(time.Minute)
+		c.have("extra=1", "w1", "w2", "w3", "w4", "w5")
+		c.launch(inStages+" --prune", "a: new").ends(0, "rolled out: 5 of 5")
+		c.have("extra=1")
+	})
+}
+
+// If this fails, a store that needs the space of deleted keys spreads a delete, or loses the key although it is undone.
+func TestStagesWithForgottenDelete(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const maxSize = 4 << 20 // deleted keys get an eighth
+		c := newCompany(t, 1, func(o *server.Options) { o.Node.Settings.MaxSize = new(int64(maxSize)) })
+		c.fencekv("apply - app/", "{a: old, extra: 1}", 0, "")
+		c.start("w1", "app/")
+		c.start("w2", "app/")
+		j := c.launch("apply - app/ --prune", "a: new")
+		time.Sleep(10 * time.Second)
+		c.have("extra=1", "w2")
+		for i := range 4 {
+			c.fencekv(fmt.Sprintf("put other/%d -", i), strings.Repeat("x", maxSize/32), 0, "")
+			c.fencekv(fmt.Sprintf("delete other/%d", i), "", 0, "")
+		}
+		j.ends(wire.ExitRollout, "(?s)has not kept the previous values.*the old values are back")
+		c.have("a=old", "w1", "w2")
+		c.have("extra=1", "w1", "w2")
+	})
+}
+
 // If this fails, stages for shared defaults need rights on each service, or each service needs more rights
 // on the defaults than to read them.
 func TestStagesWithNarrowRights(t *testing.T) {

@@ -149,7 +149,7 @@ func TestTakeOverUndoesBoth(t *testing.T) {
 	})
 }
 
-// If this fails, the revert of a stuck change is refused, for example because it deletes a key without a retention.
+// If this fails, the revert of a stuck change is refused, or writes more than its abort.
 func TestTakeOverWithRevert(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.mergeInOutage("{password: typo, size: 1, added: 1}")
@@ -217,7 +217,6 @@ func TestTakeOverRefusesFirst(t *testing.T) {
 		s.fencekv("put app/size 9"+s.asAdmin, "", 0, "")
 		s.launch("apply "+plan+" --take-over"+s.asCI, "").ends(4, "has changed since")
 		s.merge("{password: old, size: 2}", "--take-over").ends(wire.ExitUsage, "would revert a hotfix")
-		s.merge("{password: old}", "--take-over").ends(wire.ExitUsage, "it deletes 1 key")
 		s.merge("{password: old, size: 9}", "--take-over --min-consumers 5").ends(wire.ExitUsage, "has 3 consumers")
 		s.launch("apply - app/sub/ --rollout --take-over"+s.asCI, "a: 1").ends(wire.ExitUsage, "the rollout of app/ has stages left")
 		s.fencekv("rollout status app/"+s.asCI, "", wire.ExitRollout, "stuck")

@@ -38,7 +38,7 @@ type Stage struct {
 type StageProgress struct {
 	Obstacle string `json:"obstacle,omitempty"` // why a rollout in stages can't begin
 	Failure  string `json:"failure,omitempty"`  // why the open stage can't succeed
-	Retained bool   `json:"retained,omitempty"` // the prefix has a retention, which a change needs if it deletes keys
+	Retained bool   `json:"retained,omitempty"` // the prefix has a retention, so the store keeps its previous values
 
 	// These count the live consumers to which the change makes a difference, as far as that is known.
 	Consumers int64 `json:"consumers"`

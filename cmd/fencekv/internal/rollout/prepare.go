@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -321,26 +320,20 @@ func (p *preparation) prepareStages(ctx context.Context, s *wire.RolloutStatus) 
 	if err != nil {
 		return err
 	}
-	deleted := deletedKeys(p.changes)
 	obstacle := term.Printable(strings.Replace(now.Stages.Obstacle, rollouts.AdvicePlainApply, advisePlainWrite, 1))
-	lacksRetention := len(deleted) > 0 && !now.Stages.Retained
-	forgets := fmt.Sprintf("it deletes %s, and the store may forget deleted keys while consumers need them", term.CountOf(len(deleted), "key"))
-	retain := "To keep them, an administrator can run: " + p.client.Advise("fencekv policy set %s --retention 30d", p.prefix)
-	if !p.requires("stages") && (obstacle != "" || lacksRetention) {
-		p.dropped = append(p.dropped, "all instances get the change at once, because "+cmp.Or(obstacle, forgets+"\n"+retain))
-		return nil
-	}
-	withoutStages := p.advise("To give all consumers each change at once", "stages", "[]")
-	if obstacle != "" {
-		err := fmt.Errorf("%s can't hold the change back: %s\nNothing was changed%s", p.nameOf("stages"), obstacle, withoutStages)
+	switch {
+	case obstacle == "":
+	case p.requires("stages"):
+		err := fmt.Errorf("%s can't hold the change back: %s\nNothing was changed%s",
+			p.nameOf("stages"), obstacle, p.advise("To give all consumers each change at once", "stages", "[]"))
 		if err := p.refuseForNow(err); err != nil {
 			return err
 		}
+	default:
+		p.dropped = append(p.dropped, "all instances get the change at once, because "+obstacle)
+		return nil
 	}
-	if lacksRetention {
-		return fmt.Errorf("%s can't hold the change back: %s\nNothing was changed. %s%s", p.nameOf("stages"), forgets, retain, withoutStages)
-	}
-	p.record.PlanStages(p.stages, deleted)
+	p.record.PlanStages(p.stages, deletedKeys(p.changes))
 	return nil
 }
 
