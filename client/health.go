@@ -100,6 +100,14 @@ func (h *healthState) timeForFirstPass() time.Duration {
 	return h.within
 }
 
+// unreportedFailures returns the failures since the first pass, if they are too few for a warning.
+func (h *healthState) unreportedFailures() int {
+	if h.phase != healthWell || h.failures >= failuresToWarn {
+		return 0
+	}
+	return h.failures
+}
+
 // stop ends the checks for good.
 func (h *healthState) stop() {
 	h.stopped = true

@@ -38,6 +38,9 @@ func (r *Reporter) leave(orderly bool) {
 	r.stopDelay()
 	r.stopHealth()
 	r.closeProbation(orderly)
+	if orderly {
+		r.reportFailedChecks()
+	}
 	r.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), r.closeTimeout())
 	defer cancel()

@@ -180,7 +180,10 @@ func (r *Reporter) Close() {
 		state = r.newest.State
 	}
 	orderly := state == wire.ConsumerHealthy || r.stopping && state == wire.ConsumerTrying
-	isAwaited := r.newest.Sick || r.probation.hasBegun
+	if orderly {
+		r.reportFailedChecks()
+	}
+	isAwaited := r.newest.Sick || r.newest.FailedChecks > 0 || r.probation.hasBegun
 	r.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), r.closeTimeout())
 	defer cancel()

@@ -130,6 +130,17 @@ func (r *Reporter) stopHealth() {
 	}
 }
 
+// reportFailedChecks is for an orderly stop. Rollouts add these up, because a worker may not live to fail three.
+func (r *Reporter) reportFailedChecks() {
+	if r.check == nil || r.newest.State != wire.ConsumerHealthy {
+		return
+	}
+	if n := r.check.unreportedFailures(); n > 0 {
+		r.newest.FailedChecks = int64(n)
+		r.send()
+	}
+}
+
 // advanceHealth begins and cancels calls, and sets the timer.
 func (r *Reporter) advanceHealth() {
 	h := r.check

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -48,10 +49,11 @@ func (w *world) drawTasks() {
 		owner = w.deploy(&fleetService{name: "jobs", kind: "FollowConfig"}, 0)
 	}
 	w.recover()
+	time.Sleep(time.Minute) // so its processes are known to stay up
 	c := w.beginTarget(web)
 	w.drawPause(targetBake)
 	w.scaleUp(owner)
-	w.recycle(owner.instances[len(owner.instances)-1], c, drawFrom(w, delivery, 2*trialTime), drawFrom(w, 3*time.Second, 12*time.Second))
+	w.recycle(c.alive, owner.instances[len(owner.instances)-1], drawFrom(w, delivery, 2*trialTime), drawFrom(w, 3*time.Second, 12*time.Second))
 	if w.oneIn(2) {
 		w.drawPause(targetBake)
 		startsFirst := w.oneIn(2)
@@ -64,7 +66,7 @@ func (w *world) drawTasks() {
 		}
 	}
 	w.finish(c)
-	w.check(func() { w.checkTarget(c, !c.isBad()) })
+	w.check(func() { w.checkTarget(c, false) })
 	w.recover()
 }
 
@@ -72,23 +74,26 @@ func (w *world) drawTasks() {
 func (w *world) drawRecycledWorkers() {
 	web := w.drawService("web", anyKind...)
 	w.recover()
-	c, life := w.beginTarget(web), drawFrom(w, targetBake/2, 2*targetBake, 3*targetBake)
+	life, began := drawFrom(w, targetBake/2, 2*targetBake, 3*targetBake), time.Now()
+	ctx, cancel := context.WithCancel(w.t.Context())
 	for _, i := range web.instances {
-		w.recycle(i, c, life, restartTime)
+		w.recycle(ctx, i, life, restartTime)
 		w.drawPause(life / 3)
 	}
-	w.finish(c)
-	w.check(func() { w.checkTarget(c, !c.isBad() && life > targetBake) })
+	time.Sleep(time.Until(began.Add(3*(life+restartTime) + delivery))) // the first has just started again
+	c := w.finish(w.beginTarget(web))
+	cancel()
+	w.check(func() { w.checkTarget(c, c.stops || life < c.failsAfter) })
 	w.recover()
 }
 
-// recycle stops an instance after each life, and starts it after each pause, until the command of a change ends.
-func (w *world) recycle(i *instance, c *fleetChange, life, pause time.Duration) {
+// recycle stops an instance after each life, and starts it after each pause, until ctx ends.
+func (w *world) recycle(ctx context.Context, i *instance, life, pause time.Duration) {
 	sleep := func(d time.Duration) bool {
 		select {
 		case <-time.After(d):
 			return true
-		case <-c.alive.Done():
+		case <-ctx.Done():
 			return false
 		}
 	}
@@ -106,15 +111,16 @@ func (w *world) recycle(i *instance, c *fleetChange, life, pause time.Duration) 
 	})
 }
 
-// checkTarget is called with w.mu held. A change must pass if it is good, and processes can outlast its bake.
-func (w *world) checkTarget(c *fleetChange, mustPass bool) {
+// checkTarget is called with w.mu held. A good change must pass. A bad one may do so only if recycling hides its failure.
+func (w *world) checkTarget(c *fleetChange, mayBeHidden bool) {
+	hasPassed := w.isLive(c) || len(c.stages) > 1
 	switch {
-	case mustPass && c.code != 0:
-		w.breaks(adviceHeals, "orderly stops have failed the rollout of %s", c.value)
-	case mustPass:
-	case w.isLive(c) || len(c.stages) > 1:
-		w.breaks(stagesHoldBack, "%s has passed a stage, although no process has outlasted the bake", c.value)
-	case !c.isBad() && !strings.Contains(c.output, "\n  bake: "):
-		w.breaks(adviceHeals, "the pipeline advises no shorter bake:\n%s", c.output)
+	case !c.isBad() && c.code != 0:
+		w.breaks(adviceHeals, "orderly stops have failed the rollout of %s:\n%s", c.value, c.output)
+	case !c.isBad(), !hasPassed:
+	case mayBeHidden:
+		tally.add("exception: a late failure in recycled workers", 1)
+	default:
+		w.breaks(stagesHoldBack, "%s has passed a stage, although its service has not stayed healthy for the bake", c.value)
 	}
 }

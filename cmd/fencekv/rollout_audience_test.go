@@ -146,7 +146,7 @@ func TestPassedJobMayEnd(t *testing.T) {
 				endJob()
 				j.ends(0, "rolled out: 12 of 12")
 				if test.deployment == 0 {
-					j.says(0, "must stay up")
+					j.says(0, "so the stage waits")
 				}
 			})
 		})

@@ -42,9 +42,17 @@ func (sc *scope) findLoneFlapping(rows []*row) (lone []*row) {
 	if !sc.rollout.holdsBack() {
 		return nil
 	}
-	isSteady := map[*service]bool{}
+	isSteady, haveAddedUp := map[*service]bool{}, map[*service]bool{}
 	for _, r := range rows {
-		if !sc.concerns(r.prefixes) || !sc.hasFlappedWithChange(r.instance) || sc.failedChecksBefore(r.instance) {
+		if !sc.concerns(r.prefixes) {
+			continue
+		}
+		if _, known := haveAddedUp[r.service]; !known {
+			haveAddedUp[r.service] = sc.haveFailuresAddedUp(r.service)
+		}
+		followsStops := haveAddedUp[r.service] && sc.wasOnTrial(r.process, r.prefixes)
+		hasFlapped := followsStops || sc.hasFlappedWithChange(r.instance)
+		if !hasFlapped || sc.failedChecksBefore(r.instance) {
 			continue
 		}
 		if _, known := isSteady[r.service]; !known {
@@ -56,6 +64,35 @@ func (sc *scope) findLoneFlapping(rows []*row) (lone []*row) {
 	}
 	return lone
 }
+
+// failuresToFlap is how many failed checks a client reports as a CheckFailure.
+const failuresToFlap = 3
+
+// haveFailuresAddedUp reports whether the processes of a service that have stopped with the change have together failed
+// three checks for each canary, and those without it fewer than three. The place of a canary moves between instances,
+// so the sums are those of the service.
+func (sc *scope) haveFailuresAddedUp(s *service) bool {
+	change := sc.rollout.Revision
+	var with, without, canaries int64
+	for _, i := range s.instances {
+		for _, p := range i.processes {
+			switch {
+			case !p.ranSince(change):
+			case !p.version().has(change):
+				without += p.failedChecks()
+			case !p.hasTried(change):
+			case p.end == running:
+				canaries++
+			default:
+				with += p.failedChecks()
+			}
+		}
+	}
+	return with >= failuresToFlap*max(canaries, 1) && without < failuresToFlap
+}
+
+// failedChecks returns wire.ConsumerReport.FailedChecks, within the bounds that clients keep.
+func (p *process) failedChecks() int64 { return min(max(p.FailedChecks, 0), failuresToFlap-1) }
 
 // hasFlappedWithChange also reads earlier reports, because a restart or any further write begins the count again.
 func (sc *scope) hasFlappedWithChange(i *instance) bool {

@@ -22,7 +22,7 @@ type endCase int
 const (
 	finalEnd    endCase = iota // it counts against the change
 	firstEnd                   // a successor takes the place, and the bake begins again
-	allowedStop                // the bake continues, and the service needs a survivor
+	allowedStop                // the bake continues, while the service has a healthy process
 )
 
 // judgeEnd is for a records.SurvivorTrial. In a single trial, each end is final.

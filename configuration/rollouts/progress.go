@@ -151,7 +151,7 @@ func (sc *scope) countStage(p *wire.StageProgress, consumers []judged, places []
 					c.queue = append(c.queue, process)
 				}
 			case hasLeftPlace[process]:
-			case process.hasStoppedWell() && hasChange && process.hasTried(change) && !sc.isExempt(j.service):
+			case process.hasStoppedWell() && hasChange && process.hasTried(change) && sc.needsPlaces(j.service):
 				c.spent++
 			case process.end != running: // if the change is to blame, the rollout fails anyway
 				c.failing = c.failing || hasChange && (process.end.isCrash() || process.Sick)

@@ -37,7 +37,7 @@ func decodeReport(s *fsm.State, key string, v *fsm.Value) *report {
 
 // size returns about how much memory r takes.
 func (r *report) size() int {
-	words := 34 + 2*cap(r.Prefixes) + cap(r.Held) + cap(r.RunningHeld)
+	words := 35 + 2*cap(r.Prefixes) + cap(r.Held) + cap(r.RunningHeld)
 	if r.Tried != nil {
 		words += cap(r.Tried.Held)
 	}

@@ -3,6 +3,7 @@ package rollouts
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/fencekv/fencekv/configuration/rollouts/records"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -12,22 +13,29 @@ import (
 // probe fails with a bad value. In a SurvivorTrial, time tells them apart:
 //
 //  1. An orderly stop is never a second end, and doesn't begin the bake again.
-//  2. In each admitted service that ran before the change, one process must outlast the bake. Nodes list the
-//     candidates, and the pipeline times them.
-//  3. After its first successor, a place goes only to processes that have started since the change, and only
+//  2. Each admitted service that ran before the change must be healthy for the time of a bake. Nodes say when its
+//     processes were, and the pipeline compares that with its bake.
+//  3. The times add up, unless processes live less than half as long as without the change.
+//  4. After its first successor, a place goes only to processes that have started since the change, and only
 //     if the service has no other canary.
-//  4. A service that has passed a bake may end altogether, as a job does, unless a further process has had the change.
-
-// isExempt reports whether the stops of a service mean nothing to the rollout.
-func (sc *scope) isExempt(s *service) bool {
-	return sc.rollout.Policy() == records.SurvivorTrial && !sc.stopsOf(s).needsSurvivor
-}
+//  5. A service may end altogether, as a job does. It then gives up its places.
 
 // serviceStops says what the orderly stops of one service mean.
 type serviceStops struct {
-	first         *process // that has stopped on trial; may be nil
-	processes     int64    // that have had the change
-	needsSurvivor bool
+	first     *process // that has stopped on trial; may be nil
+	processes int64    // that have had the change
+	isExempt  bool     // its stops mean nothing to the rollout
+	addsUp    bool     // as in wire.Survivors
+	hasEnded  bool     // the same
+}
+
+// needsPlaces reports whether the place of a process that has stopped is kept for a successor.
+func (sc *scope) needsPlaces(s *service) bool {
+	if sc.rollout.Policy() != records.SurvivorTrial {
+		return true
+	}
+	stops := sc.stopsOf(s)
+	return !stops.isExempt && !stops.hasEnded
 }
 
 func (sc *scope) stopsOf(s *service) *serviceStops {
@@ -39,25 +47,83 @@ func (sc *scope) stopsOf(s *service) *serviceStops {
 		all = append(all, i.processes...)
 		ends = append(ends, sc.endsOnTrial(i, sc.shared(s.layers))...)
 	}
-	found := &serviceStops{needsSurvivor: true}
+	found := &serviceStops{}
 	for _, p := range all {
-		isDuring := p.end == running || p.hasEndedSince(sc.rollout.Revision)
-		if isDuring && sc.wasOnTrial(p, sc.shared(s.layers)) {
+		if sc.hasHadChange(p) {
 			found.processes++
 		}
 	}
 	if stops := slices.DeleteFunc(ends, func(p *process) bool { return p.end != stopped }); len(stops) > 0 {
+		withChange, longest := sc.longestLives(all)
 		found.first = slices.MinFunc(stops, byEnd)
-		found.needsSurvivor = !sc.hasFinished(s, found.processes) && sc.needsSurvivor(all, found.first)
+		found.addsUp = withChange >= longest/2
+		found.hasEnded = sc.hasEnded(s, withChange > 0 && !found.addsUp)
+		hasPassed := found.hasEnded && found.processes <= sc.rollout.Passed[serviceID(s.name)]
+		found.isExempt = hasPassed || !sc.needsSurvivor(all, found.first)
 	}
 	sc.stops[s] = found
 	return found
 }
 
-// hasFinished reports whether a service has passed a bake with all its processes, and none of it runs any more.
-func (sc *scope) hasFinished(s *service, processes int64) bool {
-	runs := func(i *instance) bool { return i.newest().end == running }
-	return processes <= sc.rollout.Passed[serviceID(s.name)] && !slices.ContainsFunc(s.instances, runs)
+// longestLives returns for how long a process that started since the change has run with it, and the longest life of any
+// process since then.
+func (sc *scope) longestLives(all []*process) (withChange, longest time.Duration) {
+	hasChange := func(r *wire.ConsumerReport) bool { return sc.hasChange(newVersion(r.Revision, r.Held)) }
+	for _, p := range all {
+		if p.ranSince(sc.rollout.changedAt()) {
+			longest = max(longest, p.lifetime(sc.nowMs))
+		}
+		if sc.isNew(p) && hasChange(&p.ConsumerReport) {
+			withChange = max(withChange, time.Duration(p.latestEndMs(sc.nowMs)-p.reportsSinceMs(hasChange))*time.Millisecond)
+		}
+	}
+	return withChange, longest
+}
+
+// hasEnded reports whether no instance of a service runs, and each that has had the change has stopped after it was
+// healthy with that. It first waits for a restart if their lives have become short. It also waits if their places would
+// go to other services, which the change might then stop one after another.
+func (sc *scope) hasEnded(s *service, livesHaveShrunk bool) bool {
+	sharesPlaces := sc.rollout.holdsBack() && !slices.Contains(sc.rollout.Stages.Sizes, wire.StageEach)
+	awaitsRestart := livesHaveShrunk || sharesPlaces
+	for _, i := range s.instances {
+		switch p := sc.lastOnTrial(i); {
+		case i.newest().end == running:
+			return false
+		case p == nil:
+		case !p.hasStoppedWell(), !sc.hasWorked(&p.ConsumerReport):
+			return false
+		case awaitsRestart && !sc.isDue(p):
+			return false
+		}
+	}
+	return true
+}
+
+// lastOnTrial returns nil if no process of an instance has had the change.
+func (sc *scope) lastOnTrial(i *instance) *process {
+	for _, p := range slices.Backward(i.processes) {
+		if sc.hasHadChange(p) {
+			return p
+		}
+	}
+	return nil
+}
+
+func (sc *scope) hasHadChange(p *process) bool {
+	return p.ranSince(sc.rollout.Revision) && sc.wasOnTrial(p, sc.shared(p.layers))
+}
+
+// hasWorked reports whether a report says that its process has been healthy with the change.
+func (sc *scope) hasWorked(r *wire.ConsumerReport) bool {
+	return sc.hasChange(newVersion(r.Running, r.RunningHeld))
+}
+
+func (sc *scope) hasChange(keys version) bool {
+	if sc.rollout.Changes == 0 { // the pipeline only watches the keys as they are
+		return keys.revision != 0
+	}
+	return keys.has(sc.rollout.Revision)
 }
 
 // needsSurvivor decides for the processes of a service, given the first that has stopped on trial.
@@ -109,34 +175,85 @@ func (sc *scope) ranBefore(p *process) bool {
 	return p.next != nil && sc.isNew(p.next) && p.next.startMs-p.seenMs < SuccessorWait.Milliseconds()
 }
 
-// addSurvivors adds the services that have tried the change, and need a process that outlasts the bake.
+// addSurvivors adds the services that have tried the change, and must be healthy for the time of a bake.
 func (sc *scope) addSurvivors(p *wire.StageProgress, all []judged) {
 	if sc.rollout.Policy() != records.SurvivorTrial {
 		return
 	}
-	reports, tried := map[*service][]uint64{}, map[*service]bool{}
+	reports, spans, tried := map[*service][]uint64{}, map[*service][]wire.HealthySpan{}, map[*service]bool{}
 	for _, j := range all {
-		stops, newest := sc.stopsOf(j.service), j.newest()
+		newest := j.newest()
 		isOnTrial := !j.down && !j.unrelated && sc.wasOnTrial(newest, j.prefixes)
-		if isOnTrial || stops.first != nil {
+		if isOnTrial || sc.stopsOf(j.service).first != nil {
 			tried[j.service] = true
 		}
 		usesChange := isOnTrial || sc.isNew(newest) // a render that restarts tries nothing if its file has the change
 		if j.state == wire.ConsumerHealthy && usesChange {
 			reports[j.service] = append(reports[j.service], newest.entry.CreateRevision)
+			spans[j.service] = append(spans[j.service], sc.healthySpan(newest))
+		}
+		for _, ended := range j.processes {
+			if ended.hasStoppedWell() && sc.hasWorked(&ended.ConsumerReport) && sc.wasOnTrial(ended, j.prefixes) {
+				spans[j.service] = append(spans[j.service], sc.healthySpan(ended))
+			}
 		}
 	}
 	for s := range tried {
-		if sc.isExempt(s) {
+		stops := sc.stopsOf(s)
+		if stops.isExempt {
 			continue
 		}
-		survivors := wire.Survivors{Service: serviceID(s.name), Reports: reports[s], Processes: sc.stopsOf(s).processes}
-		if first := sc.stopsOf(s).first; first != nil && !sc.staysBroken(s) {
-			survivors.Stopped = cmp.Or(first.Name, "a consumer")
+		survivors := wire.Survivors{
+			Service: serviceID(s.name), Reports: reports[s], Processes: stops.processes,
+			Healthy: joinSpans(spans[s], stops.addsUp), AddsUp: stops.addsUp, Ended: stops.hasEnded,
+		}
+		if stops.first != nil && !sc.staysBroken(s) {
+			survivors.Stopped = cmp.Or(stops.first.Name, "a consumer")
 		}
 		p.Trials.Survivors = append(p.Trials.Survivors, survivors)
 	}
 	slices.SortFunc(p.Trials.Survivors, func(a, b wire.Survivors) int { return cmp.Compare(a.Service, b.Service) })
+}
+
+// healthySpan is for a process that has been healthy with the change.
+func (sc *scope) healthySpan(p *process) (span wire.HealthySpan) {
+	if p.end != running {
+		span.ToMsAgo = max(1, sc.nowMs-p.seenMs)
+	}
+	span.FromMsAgo = max(span.ToMsAgo, sc.nowMs-p.reportsSinceMs(sc.hasWorked))
+	return span
+}
+
+// reportsSinceMs returns since when all its reports pass a test.
+func (p *process) reportsSinceMs(test func(*wire.ConsumerReport) bool) int64 {
+	sinceMs := p.entry.Now.WallMs
+	for v, r := range p.history(anyValue) {
+		if !test(r) {
+			return sinceMs
+		}
+		sinceMs = v.WallMs
+	}
+	return p.startMs // otherwise a busy key, whose reports push out the older ones, would keep a bake from ending
+}
+
+// joinSpans sorts spans, and drops each that lies within another. With addsUp, it also joins those that overlap,
+// because processes that run side by side don't shorten a bake.
+func joinSpans(spans []wire.HealthySpan, addsUp bool) (joined []wire.HealthySpan) {
+	slices.SortFunc(spans, func(a, b wire.HealthySpan) int {
+		return cmp.Or(cmp.Compare(b.FromMsAgo, a.FromMsAgo), cmp.Compare(a.ToMsAgo, b.ToMsAgo))
+	})
+	for _, span := range spans {
+		switch last := len(joined) - 1; {
+		case last < 0:
+			joined = append(joined, span)
+		case span.ToMsAgo >= joined[last].ToMsAgo:
+		case addsUp && span.FromMsAgo >= joined[last].ToMsAgo:
+			joined[last].ToMsAgo = span.ToMsAgo
+		default:
+			joined = append(joined, span)
+		}
+	}
+	return joined
 }
 
 // mergePlaces takes a place for each end, and returns each place once, with its last end. It leaves out those that
@@ -161,7 +278,8 @@ func (sc *scope) mergePlaces(p *wire.StageProgress, ends []place) (places []plac
 		places = append(places, pl)
 	}
 	return slices.DeleteFunc(places, func(pl place) bool {
-		return pl.meaning == allowedStop && (!sc.rollout.holdsBack() || sc.isExempt(pl.service))
+		needsSuccessor := sc.rollout.holdsBack() && sc.needsPlaces(pl.service)
+		return pl.meaning == allowedStop && !needsSuccessor
 	})
 }
 
@@ -192,7 +310,7 @@ func (t *trial) firstSuccessor(pl place, c *cohort) *process {
 	if c.indexOf(pl.newest()) >= 0 {
 		return pl.newest()
 	}
-	if t.isDue(pl) && len(c.queue) > 0 {
+	if t.isDue(pl.ended) && len(c.queue) > 0 {
 		return c.queue[len(c.queue)-1]
 	}
 	return t.youngestNew(c.queue)
@@ -206,7 +324,7 @@ func (t *trial) laterSuccessor(pl place, c *cohort) *process {
 	switch {
 	case steadier == nil && c.indexOf(pl.newest()) >= 0:
 		return pl.newest()
-	case t.isDue(pl):
+	case t.isDue(pl.ended):
 		return cmp.Or(steadier, t.youngestNew(c.queue))
 	}
 	return nil

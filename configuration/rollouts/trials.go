@@ -20,7 +20,7 @@ import (
 //  3. The bake begins again.
 //  4. A second such end of an instance, or that of a successor, fails the rollout.
 //
-// stops.go has the exceptions for targets.
+// stops.go has the exceptions for orderly stops.
 
 const (
 	// SuccessorWait is how long a vacant place is kept for the instance's replacement.
@@ -215,7 +215,7 @@ func (sc *scope) fillPlaces(p *wire.StageProgress, places []place, cohorts []*co
 	t.fillAfterStops(afterStop)
 	for _, pl := range vacant {
 		c := t.cohorts[pl.service]
-		if !t.isDue(pl) || !t.admitYoungest(pl.id, c) && len(c.admitted) == 0 {
+		if !t.isDue(pl.ended) || !t.admitYoungest(pl.id, c) && len(c.admitted) == 0 {
 			p.Trials.Unfilled++
 			p.Trials.UnfilledFor = pl.ended.Name
 		}
@@ -230,9 +230,9 @@ func (sc *scope) fillPlaces(p *wire.StageProgress, places []place, cohorts []*co
 	}
 }
 
-// isDue reports whether a place has waited long enough for the instance's replacement.
-func (t *trial) isDue(pl place) bool {
-	return t.nowMs-pl.ended.entry.Now.WallMs >= SuccessorWait.Milliseconds()
+// isDue reports whether the place of a process has waited long enough for the instance's replacement.
+func (sc *scope) isDue(ended *process) bool {
+	return sc.nowMs-ended.entry.Now.WallMs >= SuccessorWait.Milliseconds()
 }
 
 // admit gives the place of an ended report to a process, and returns true, if that is held back.

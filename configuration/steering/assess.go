@@ -75,6 +75,11 @@ func (d *decision) assessStage() (finding, Failure) {
 func (d *decision) assessLastStage() (finding, Failure) {
 	d.noteRepeat()
 	n := d.Status.Counts
+	for _, service := range Survivors(d.Status) {
+		if service.Ended { // it has worked with the change, and the clock decides whether that was long enough
+			n.Healthy++
+		}
+	}
 	switch {
 	case Unfilled(d.Status) > 0, n.Trying+n.Waiting > n.Untouched:
 		return pending, NoFailure

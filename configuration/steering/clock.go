@@ -1,7 +1,6 @@
 package steering
 
 import (
-	"maps"
 	"math"
 	"slices"
 	"time"
@@ -10,11 +9,15 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// stageClock times one stage of a rollout that allows orderly stops. In each service that the nodes list, one
-// process must outlast the bake. The stage has one timeout, so processes that keep stopping can't extend it.
+// stageClock times one stage of a rollout that allows orderly stops. Each service that the nodes list must be healthy
+// for the time of a bake. The stage has one timeout, so processes that keep stopping can't extend it.
 type stageClock struct {
 	timeout, bake time.Duration
-	now           time.Time // of the current decision
+	sparesEnded   bool // as in the record
+
+	now      time.Time        // of the current decision
+	services []wire.Survivors // as the last status has listed them
+	listedAt time.Time        // when that was
 
 	advancedAt       time.Time
 	healthy, waiting int64         // the best counts so far
@@ -22,21 +25,7 @@ type stageClock struct {
 	successorWait    time.Duration // added to the timeout after an end that was not orderly
 
 	bakeBegan time.Time // zero until then
-	listed    []wire.Survivors
-	seenAt    map[uint64]time.Time     // by report, when a process was first listed
-	longest   map[string]time.Duration // by service, for how long one process was listed
-	outlasted map[string]time.Time     // by service, when the bake of its survivor began
-	successor map[string]time.Time     // by service, when the bake began again after its first stop
-	announced bool                     // the user knows that the stage waits for a survivor
-	advised   bool                     // the user knows that successors stop too
-}
-
-func newStageClock(timeout, bake time.Duration, now time.Time) *stageClock {
-	return &stageClock{
-		timeout: timeout, bake: bake, now: now, advancedAt: now, waiting: math.MaxInt64,
-		seenAt: map[uint64]time.Time{}, longest: map[string]time.Duration{}, outlasted: map[string]time.Time{},
-		successor: map[string]time.Time{},
-	}
+	announced bool      // the user knows that the stage waits for a service
 }
 
 // at returns a copy of the clock, which may be nil, for a later time.
@@ -46,18 +35,23 @@ func (c *stageClock) at(now time.Time) *stageClock {
 	}
 	next := *c
 	next.now = now
-	next.seenAt, next.longest = maps.Clone(c.seenAt), maps.Clone(c.longest)
-	next.outlasted, next.successor = maps.Clone(c.outlasted), maps.Clone(c.successor)
 	return &next
 }
 
-// beginBake does nothing for a nil clock.
-func (c *stageClock) beginBake() {
-	if c != nil {
-		c.bakeBegan = c.now
-		clear(c.outlasted)
-		clear(c.successor)
+// assessSurvivors gives the status to the clock of the stage, if there is one. Its goal is that each service has had its
+// bake, or has a healthy process.
+func (d *decision) assessSurvivors() finding {
+	c := d.clock
+	if c == nil {
+		return reached
 	}
+	c.services, c.listedAt = Survivors(d.Status), d.Now
+	c.noteProgress(d.Status, d.canaries)
+	if late := c.findStopped(); late != nil && !c.announced {
+		c.announced = true
+		d.notes = append(d.notes, Note{Stopped, Stop{Name: late.Stopped}})
+	}
+	return reachedIf(!slices.ContainsFunc(c.services, c.lacksProcess))
 }
 
 // noteProgress starts the timeout again if the stage has come further than ever, or must repeat a trial.
@@ -73,51 +67,55 @@ func (c *stageClock) noteProgress(s *wire.RolloutStatus, canaries int) {
 	}
 }
 
-func (c *stageClock) noteSurvivors(all []wire.Survivors) {
-	c.listed = all
-	for _, s := range all {
-		for _, report := range s.Reports {
-			if c.seenAt[report].IsZero() {
-				c.seenAt[report] = c.now
-			}
-			c.longest[s.Service] = max(c.longest[s.Service], c.now.Sub(c.seenAt[report]))
-		}
-		if began := c.bakingSince(s); len(s.Reports) > 0 && !c.bakeBegan.IsZero() && c.now.Sub(began) >= c.bake {
-			c.outlasted[s.Service] = began
+// healthyFor returns how much of the latest period counts towards the bake of a service.
+func (c *stageClock) healthyFor(s wire.Survivors, period time.Duration) (sum time.Duration) {
+	if s.Healthy == nil && s.Stopped == "" && len(s.Reports) > 0 { // a node of 0.12.0 names no times
+		return period
+	}
+	for _, span := range s.Healthy {
+		length := min(period, time.Duration(span.FromMsAgo)*time.Millisecond) - time.Duration(span.ToMsAgo)*time.Millisecond
+		if s.AddsUp || span.ToMsAgo == 0 || length >= c.bake {
+			sum += max(0, length)
 		}
 	}
+	return sum
 }
 
-// bakingSince returns when the bake began for the best candidate of a service. Without one, that is now.
-func (c *stageClock) bakingSince(s wire.Survivors) time.Time {
-	if began, ok := c.outlasted[s.Service]; ok {
-		return began
+// isThrough reports whether the stage needs nothing more of a service. One that has ended can't bake again, so all its
+// time with the change counts.
+func (c *stageClock) isThrough(s wire.Survivors) bool {
+	switch {
+	case s.Ended:
+		return c.sparesEnded || c.healthyFor(s, math.MaxInt64) >= c.bake
+	case c.bakeBegan.IsZero():
+		return false
 	}
-	began := c.now
-	for _, report := range s.Reports {
-		if c.seenAt[report].Before(began) {
-			began = c.seenAt[report]
-		}
+	return c.healthyFor(s, c.listedAt.Sub(c.bakeBegan)) >= c.bake
+}
+
+func (c *stageClock) lacksProcess(s wire.Survivors) bool { return len(s.Reports) == 0 && !c.isThrough(s) }
+
+// isBaked reports whether each service is through. A nil clock asks for none.
+func (c *stageClock) isBaked() bool {
+	return c == nil || !slices.ContainsFunc(c.services, func(s wire.Survivors) bool { return !c.isThrough(s) })
+}
+
+// delayOf returns how much of the current bake a service has missed.
+func (c *stageClock) delayOf(s wire.Survivors) time.Duration {
+	if c.bakeBegan.IsZero() || c.isThrough(s) {
+		return 0
 	}
-	return later(began, c.bakeBegan)
+	period := c.listedAt.Sub(c.bakeBegan)
+	return period - c.healthyFor(s, period)
 }
 
 // bakeEnd returns when the bake ends, if no further process stops.
 func (c *stageClock) bakeEnd() time.Time {
-	began := c.bakeBegan
-	for _, s := range c.listed {
-		began = later(began, c.bakingSince(s))
+	var delay time.Duration
+	for _, s := range c.services {
+		delay = max(delay, c.delayOf(s))
 	}
-	return began.Add(c.bake)
-}
-
-func (c *stageClock) hasCandidates() bool {
-	return !slices.ContainsFunc(c.listed, func(s wire.Survivors) bool { return len(s.Reports) == 0 })
-}
-
-// isOutlasted reports whether each service has had its survivor. A nil clock asks for none.
-func (c *stageClock) isOutlasted() bool {
-	return c == nil || !slices.ContainsFunc(c.listed, func(s wire.Survivors) bool { return c.outlasted[s.Service].IsZero() })
+	return c.bakeBegan.Add(c.bake + delay)
 }
 
 // hasExpired reports whether the timeout has passed, which excludes one bake. Processes that are baking by then may
@@ -128,7 +126,7 @@ func (c *stageClock) hasExpired() bool {
 		return c.now.After(deadline)
 	}
 	deadline = deadline.Add(c.bake)
-	if end := c.bakeEnd(); c.hasCandidates() && end.Add(-c.bake).Before(deadline) {
+	if end := c.bakeEnd(); !slices.ContainsFunc(c.services, c.lacksProcess) && end.Add(-c.bake).Before(deadline) {
 		deadline = later(deadline, end.Add(c.timeout))
 	}
 	return c.now.After(deadline)
@@ -139,26 +137,13 @@ func (c *stageClock) findStopped() *wire.Survivors {
 	if c == nil {
 		return nil
 	}
-	for _, s := range c.listed {
-		isLate := !c.bakeBegan.IsZero() && c.outlasted[s.Service].IsZero() && c.bakingSince(s).After(c.bakeBegan)
-		if s.Stopped != "" && (isLate || len(s.Reports) == 0) {
+	for _, s := range c.services {
+		isLate := c.lacksProcess(s) || c.delayOf(s) > 0
+		if s.Stopped != "" && isLate {
 			return &s
 		}
 	}
 	return nil
-}
-
-// noteSuccessor is for a result of findStopped. It reports whether the service's first successor has stopped too.
-func (c *stageClock) noteSuccessor(s wire.Survivors) (hasStopped bool) {
-	first, isKnown := c.successor[s.Service]
-	if !isKnown && len(s.Reports) > 0 {
-		c.successor[s.Service] = c.bakingSince(s)
-	}
-	return isKnown && c.bakingSince(s).After(first)
-}
-
-func (c *stageClock) describeStop(s *wire.Survivors) Stop {
-	return Stop{Name: s.Stopped, Longest: c.longest[s.Service]}
 }
 
 func later(a, b time.Time) time.Time {

@@ -74,6 +74,13 @@ type run struct {
 	step    Step
 	stored  records.Record
 	printed string // the last step
+	lives   []life
+}
+
+// life is that of a process which the scenario has named as the survivor.
+type life struct {
+	process string
+	began   time.Time
 }
 
 func (r *run) follow(line string) {
@@ -122,13 +129,15 @@ func (r *run) start(words []string) {
 			settings.Resumes, settings.InheritsUndo = true, true
 		case "node":
 			settings.Unattended, settings.Node = true, "kv1"
+		case "spares-ended":
+			record.SpareEnded()
 		case "target":
 			record.SetPolicy(records.SurvivorTrial)
 		default:
 			r.t.Fatalf("unknown setting %q", word)
 		}
 	}
-	r.now, r.stored, r.printed = began, record, ""
+	r.now, r.stored, r.printed, r.lives = began, record, "", nil
 	r.state, r.step = Start(settings, record, r.now)
 	r.print()
 }
@@ -140,7 +149,7 @@ func (r *run) poll(words []string, interrupted bool) {
 	}
 	facts := Facts{Interrupted: interrupted}
 	switch r.step.Action {
-	case Admit, Save, Bake, Undo:
+	case Admit, Bake, Undo:
 		r.stored, facts.Stored = r.state.Record, true
 	}
 	r.now = r.now.Add(r.step.Pause + readTime)
@@ -210,10 +219,13 @@ func (r *run) status(words []string) *wire.RolloutStatus {
 		case "bake-from":
 			p.Trials.BakeFrom = uint64(r.number(value))
 		case "survivor": // the only service has this process, or none
-			p.Trials.Survivors = []wire.Survivors{{Service: "web", Stopped: "web1", Processes: 1}}
-			if value != "none" {
-				p.Trials.Survivors[0].Reports = []uint64{uint64(r.number(value))}
-			}
+			p.Trials.Survivors = []wire.Survivors{r.service(value)}
+		case "adds-up":
+			p.Trials.Survivors[0].AddsUp = true
+		case "ended":
+			p.Trials.Survivors[0].Ended = true
+		case "old-node":
+			p.Trials.Survivors[0].Healthy, p.Trials.Survivors[0].Stopped = nil, value
 		default:
 			if counts[name] == nil {
 				r.t.Fatalf("unknown field %q", word)
@@ -226,13 +238,34 @@ func (r *run) status(words []string) *wire.RolloutStatus {
 	return s
 }
 
+// service describes a service whose process is the given one, or none. Each was healthy while the scenario named it.
+func (r *run) service(process string) wire.Survivors {
+	if len(r.lives) == 0 || r.lives[len(r.lives)-1].process != process {
+		r.lives = append(r.lives, life{process, r.now})
+	}
+	s := wire.Survivors{Service: "web", Stopped: "web1"}
+	if process != "none" {
+		s.Reports = []uint64{uint64(r.number(process))}
+	}
+	for n, l := range r.lives {
+		span := wire.HealthySpan{FromMsAgo: r.now.Sub(l.began).Milliseconds()}
+		if n+1 < len(r.lives) {
+			span.ToMsAgo = max(1, r.now.Sub(r.lives[n+1].began).Milliseconds())
+		}
+		if l.process != "none" {
+			s.Healthy = append(s.Healthy, span)
+		}
+	}
+	return s
+}
+
 func consumerOf(service, state string) wire.Consumer {
 	return wire.Consumer{ConsumerReport: wire.ConsumerReport{Prefixes: []string{service}, State: state}}
 }
 
 var (
 	actionNames = map[Action]string{
-		Watch: "watch", Wait: "wait", Admit: "admit", Save: "save", Bake: "bake", Check: "check",
+		Watch: "watch", Wait: "wait", Admit: "admit", Bake: "bake", Check: "check",
 		Undo: "undo", Abort: "abort", Finish: "finish", Hold: "hold", Leave: "leave", Yield: "yield", EndUndo: "end undo",
 	}
 	failureNames = map[Failure]string{
@@ -242,7 +275,7 @@ var (
 	}
 	noteNames = map[NoteKind]string{
 		StageBegun: "stage begun", NoCanary: "no canary", NobodyHeldBack: "nobody held back", Healthy: "healthy",
-		BakeSkipped: "bake skipped", TrialRepeated: "trial repeated", Stopped: "stopped", KeepsStopping: "keeps stopping",
+		BakeSkipped: "bake skipped", TrialRepeated: "trial repeated", Stopped: "stopped",
 		StagesSkipped: "stages skipped",
 	}
 )

@@ -1,6 +1,7 @@
 package steering
 
 import (
+	"math"
 	"time"
 
 	"github.com/fencekv/fencekv/configuration/rollouts/records"
@@ -42,7 +43,10 @@ func (d *decision) beginStage() Step {
 func (d *decision) beginFilling() Step {
 	d.Activity = Filling
 	if d.Record.Policy() == records.SurvivorTrial {
-		d.clock = newStageClock(d.Timeout, d.Bake, d.Now)
+		d.clock = &stageClock{
+			timeout: d.Timeout, bake: d.Bake, sparesEnded: d.Record.SparesEnded,
+			now: d.Now, advancedAt: d.Now, waiting: math.MaxInt64,
+		}
 	}
 	return Step{Action: Watch}
 }
@@ -99,18 +103,20 @@ func (d *decision) startBake() Step {
 func (d *decision) beginBake() {
 	d.bake = bake{end: d.Now.Add(d.Bake), canaries: d.canaries}
 	d.unbaked = false
-	d.clock.beginBake()
+	if d.clock != nil {
+		d.clock.bakeBegan = d.Now
+	}
 }
 
 func (d *decision) continueBake() Step {
 	d.noteFlapping()
-	isOutlasted := d.clock.isOutlasted()
+	isBaked := d.clock.isBaked()
 	switch {
 	case d.canaries != d.bake.canaries: // a canary that comes late gets the whole bake
 		return d.startBake()
-	case isOutlasted && d.bake.isClosing:
+	case isBaked && d.bake.isClosing:
 		return d.endBake()
-	case !isOutlasted && d.clock.hasExpired():
+	case !isBaked && d.clock.hasExpired():
 		return d.timeOut()
 	case d.clock != nil:
 		d.bake.end = d.clock.bakeEnd()
@@ -162,9 +168,6 @@ func (d *decision) passStage() Step {
 		return Step{Action: Finish}
 	}
 	d.passed = &passedStage{hasHeldBack: s.Stages.Consumers > s.Stages.Admitted, healthy: s.Counts.Healthy, newestSurvivor: newestSurvivor(s)}
-	for _, service := range Survivors(s) {
-		d.Record.NotePassed(service)
-	}
 	d.Record.OpenNextStage(s.Stages, s.StoreRevision)
 	return d.beginStage()
 }

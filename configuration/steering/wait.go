@@ -58,9 +58,8 @@ func (d *decision) hasExpired() bool {
 
 func (d *decision) timeOut() Step {
 	if late := d.clock.findStopped(); late != nil {
-		stop := d.clock.describeStop(late)
 		step := d.fail(ShortLived)
-		step.Stop = stop
+		step.Stop = Stop{Name: late.Stopped}
 		return step
 	}
 	if d.Status != nil && d.Status.Blocked {

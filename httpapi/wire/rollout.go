@@ -87,6 +87,10 @@ type ConsumerReport struct {
 	// CheckFailure is the DETAIL of a failed health check that has not made it sick. It changes no state. While it is
 	// trying, that is the first failure with these keys. While it is healthy, that is the third since its first pass.
 	CheckFailure string `json:"checkFailure,omitempty"`
+
+	// FailedChecks is set only in the last report before an orderly stop. It counts the checks that have failed since
+	// its first pass with these keys, if they were too few for a CheckFailure.
+	FailedChecks int64 `json:"failedChecks,omitempty"`
 }
 
 // Consumer is an instance of a program across its restarts, with the state that it has for one prefix. If it has

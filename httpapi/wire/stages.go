@@ -127,7 +127,7 @@ type Trials struct {
 	// Successors is set if places must be filled. It replaces those of the rollout's record.
 	Successors map[uint64]uint64 `json:"successors,omitempty"`
 
-	// Survivors has the services in which one process must outlast the bake. It is nil unless the rollout
+	// Survivors has the services that must be healthy with the change for the time of a bake. It is nil unless the rollout
 	// repeats trials.
 	Survivors []Survivors `json:"survivors,omitzero"`
 }
@@ -140,6 +140,20 @@ type Survivors struct {
 
 	// Processes counts all that have had the change, also those that have ended.
 	Processes int64 `json:"processes,omitempty"`
+
+	// Healthy says when its processes were healthy with the change, the earliest first. Nodes before 0.13.0 don't say.
+	Healthy []HealthySpan `json:"healthy,omitempty"`
+	// AddsUp says that its processes live about as long as without the change. The spans then don't overlap, and their
+	// sum counts. Otherwise the change may be what stops them, so a single span must last for the bake.
+	AddsUp bool `json:"addsUp,omitempty"`
+	// Ended says that all its processes have ended, healthy and in good order.
+	Ended bool `json:"ended,omitempty"`
+}
+
+// HealthySpan is a time in the past. Its bounds count back from the response, so the caller's clock may differ.
+type HealthySpan struct {
+	FromMsAgo int64 `json:"fromMsAgo"`
+	ToMsAgo   int64 `json:"toMsAgo"` // 0 while a process runs
 }
 
 // StageServices replaces StageProgress.Through if a size is StageEach.

@@ -66,6 +66,11 @@ export class HealthState {
     this.failure = noResultWithin(this.#withinMs);
   }
 
+  // The failures since the first pass, if they are too few for a warning.
+  get unreportedFailures() {
+    return this.phase === "well" && this.#failures < FAILURES_TO_WARN ? this.#failures : 0;
+  }
+
   // Ends the checks for good.
   stop() {
     this.#isStopped = true;

@@ -54,6 +54,10 @@ export class HealthCheck {
     return this.#state.failure;
   }
 
+  get unreportedFailures() {
+    return this.#state.unreportedFailures;
+  }
+
   get warning() {
     return this.#state.warning;
   }

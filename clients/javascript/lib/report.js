@@ -108,12 +108,15 @@ export class Reporter {
     return { ...this.#put(text), report: { text, pressing, renews } };
   }
 
-  // Ends the probation, and returns the put with which a short job passes at its orderly exit.
+  // Ends the probation. Returns the put with what rollouts lack at an orderly exit, which is the
+  // pass of a short job, or failed checks.
   #lastPut(farewell) {
     const isAwaited = this.#probation?.isRunning || this.#said.canary;
     this.#probation?.cancel();
-    const passes = farewell === STOPPED && this.#said.state === "healthy" && !this.#check;
-    return isAwaited && passes ? this.#putOf(this.#compose()) : undefined;
+    if (farewell !== STOPPED || this.#said.state !== "healthy") return undefined;
+    if (!this.#check) return isAwaited ? this.#putOf(this.#compose()) : undefined;
+    const failedChecks = this.#check.unreportedFailures;
+    return failedChecks > 0 ? this.#putOf({ ...this.#report, failedChecks }) : undefined;
   }
 
   close(farewell) {

@@ -54,6 +54,6 @@ func running() Record {
 	r.SetPolicy(SurvivorTrial)
 	r.Stored(9)
 	r.AdmitMore(&wire.StageProgress{Trials: &wire.Trials{Successors: map[uint64]uint64{12: 11}}}, 12)
-	r.NotePassed(wire.Survivors{Service: "web", Processes: 3})
+	r.Passed = map[string]int64{"web": 3}
 	return r
 }

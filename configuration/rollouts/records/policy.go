@@ -6,8 +6,8 @@ type Policy int
 const (
 	// SingleTrial gives the change no second chance.
 	SingleTrial Policy = iota
-	// SurvivorTrial lets one successor try the change, and allows orderly stops if one process of each service
-	// outlasts the bake. It needs Level6.
+	// SurvivorTrial lets one successor try the change, and allows orderly stops if each service stays healthy
+	// for the time of a bake. It needs Level6.
 	SurvivorTrial
 )
 

@@ -39,8 +39,11 @@ type Record struct {
 	RepeatTrial bool `json:"repeatTrial,omitempty"`
 	AllowsStops bool `json:"allowsStops,omitempty"`
 
+	// SparesEnded says that nobody has asked for the rollout, so it doesn't wait for a service that has ended.
+	SparesEnded bool `json:"sparesEnded,omitempty"`
+
 	// Passed has the services in which a process has outlasted a bake, by their ID, each with the
-	// wire.Survivors.Processes of that time. Nodes before 0.9.0 ignore it.
+	// wire.Survivors.Processes of that time. Only commands up to 0.12.0 write it.
 	Passed map[string]int64 `json:"passed,omitempty"`
 
 	// Untested is the wire.Untested.Case for which the pipeline has stopped. The phase stays, because older nodes
@@ -114,17 +117,8 @@ func (r *Record) Stored(revision uint64) { r.Revision = cmp.Or(r.Revision, revis
 // BeginBake shows that the consumers of the open stage work.
 func (r *Record) BeginBake() { r.StoredPhase = wire.PhaseBaking }
 
-// NotePassed notes that a process of a service has outlasted the bake, and reports whether that is news.
-func (r *Record) NotePassed(s wire.Survivors) bool {
-	if r.Passed[s.Service] == s.Processes {
-		return false
-	}
-	if r.Passed == nil {
-		r.Passed = map[string]int64{}
-	}
-	r.Passed[s.Service] = s.Processes
-	return true
-}
+// SpareEnded sets SparesEnded.
+func (r *Record) SpareEnded() { r.SparesEnded = true }
 
 // StopUntested notes that the pipeline stops without an undo. why is a wire.Untested.Case.
 func (r *Record) StopUntested(why string) { r.Untested, r.Unattended = why, nil }

@@ -77,8 +77,7 @@ func (r *Record) PlanStages(sizes, deleted []string) {
 
 // Continue adopts the change and the stages of a stuck rollout, so the same consumers stay admitted.
 func (r *Record) Continue(stuck *Record) {
-	r.Stages, r.Revision, r.Changes, r.Passed = stuck.Stages, stuck.Revision, stuck.Changes, stuck.Passed
-	r.AllowsWrites = stuck.AllowsWrites
+	r.Stages, r.Revision, r.Changes, r.AllowsWrites = stuck.Stages, stuck.Revision, stuck.Changes, stuck.AllowsWrites
 	if stuck.Policy().HasSuccessors() {
 		r.SetPolicy(SurvivorTrial)
 	}

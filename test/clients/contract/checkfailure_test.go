@@ -20,6 +20,10 @@ var checkFailureCases = []healthCase{
 		1 healthy 1 running=1 tried=1
 		26 healthy 1 running=1 tried=1 (down at 26)
 		63 stopped`},
+	{name: "fewer than three are counted at the stop", order: order{ForMs: 23_000}, faults: failsAt(6, 16), reports: `
+		1 healthy 1 running=1 tried=1
+		23 healthy 1 running=1 tried=1 (2 failed)
+		23 stopped`},
 	{name: "failures before the first pass are not among the three", order: order{ForMs: 39_000}, faults: failsAt(1, 6, 16, 26, 36), reports: `
 		1 trying 1 tried=1 (down at 1)
 		11 healthy 1 running=1 tried=1

@@ -138,9 +138,9 @@ func playHealthCase(t *testing.T, c healthCase, client adapter, withCheckFailure
 			checks = append(checks, second)
 		case "put", "update":
 			report := reportIn(x)
-			hidden := !withCheckFailures && report.CheckFailure != ""
+			hidden := !withCheckFailures && (report.CheckFailure != "" || report.FailedChecks > 0)
 			if hidden {
-				report.CheckFailure = ""
+				report.CheckFailure, report.FailedChecks = "", 0
 			}
 			if !hidden || !cmp.Equal(report, last) {
 				got = append(got, second+" "+cluster.describeReport(t, report))
@@ -188,6 +188,9 @@ func (c *playedCluster) describeReport(t *testing.T, r wire.ConsumerReport) stri
 	}
 	if r.CheckFailure != "" {
 		detail += " (" + r.CheckFailure + ")"
+	}
+	if r.FailedChecks > 0 {
+		detail += fmt.Sprintf(" (%d failed)", r.FailedChecks)
 	}
 	text := fmt.Sprint(state, " ", c.served[r.Revision])
 	add := func(name string, revision uint64) {

@@ -19,6 +19,7 @@ var unprinted = []string{
 	"At", "Author", "Holder", "Token", "Recorded", "Previous", "Changes", "Sizes", "Through", "Services",
 	"StartedMs", "Prefixes", "Failed", "Tried", "Running", "RunningHeld", "ConsumerReport.Stages", "Survivors.Service",
 	"HasCheck", "Audience", "Processes", "SickServices", "HeldBack", "Why", "FailingChecks", "HiddenIn", "Cause.Hidden",
+	"Survivors.Healthy", "AddsUp",
 }
 
 func (w *world) print(words ...string) {

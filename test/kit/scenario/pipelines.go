@@ -97,16 +97,6 @@ func (w *world) admit(s *step) {
 	}
 }
 
-func (w *world) noteBake(s *step) {
-	p := w.pipelineOf(s)
-	for _, service := range rollouts.Collect(w.s).Progress(p.prefix).Trials.Survivors {
-		if len(service.Reports) > 0 {
-			p.record.NotePassed(service)
-		}
-	}
-	w.writeRecord(p)
-}
-
 func (w *world) openNextStage(s *step) {
 	p := w.pipelineOf(s)
 	p.record.OpenNextStage(w.progress(p), w.s.Revision())

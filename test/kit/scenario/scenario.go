@@ -35,7 +35,6 @@
 //
 //	rollout PREFIX KEY=VALUE ...   a pipeline writes a change. Flag: --stages=each,50%. JSON overrides the record
 //	admit PREFIX                   it admits the consumers that the open stage lacks
-//	baked PREFIX                   it notes that each service with a healthy canary has outlasted the bake
 //	next PREFIX                    it opens the next stage, and admits those
 //	record PREFIX JSON             it changes its record, and writes any KEY=VALUE with that
 //	finish PREFIX, undo PREFIX     it ends the rollout
@@ -156,7 +155,7 @@ var verbs = map[string]func(*world, *step){
 	"report": (*world).reportExactly, "sick": (*world).reportState,
 	"stop": (*world).end, "exit": (*world).end, "crash": (*world).end, "fail": (*world).end, "kill": (*world).end,
 	"rollout": (*world).beginRollout, "admit": (*world).admit, "next": (*world).openNextStage, "record": (*world).changeRecord,
-	"baked": (*world).noteBake, "finish": (*world).finish, "undo": (*world).undo, "abandon": (*world).abandon,
+	"finish": (*world).finish, "undo": (*world).undo, "abandon": (*world).abandon,
 	"status": (*world).printStatus, "stages": (*world).printStages, "trees": (*world).printTrees, "keys": (*world).printKeys,
 	"verdicts": (*world).printVerdicts, "canaries": (*world).printCanaries, "accept": (*world).accept, "again": (*world).reportAgain, "fill": (*world).fill,
 	"elect": (*world).elect, "records": (*world).printRecords,

@@ -71,6 +71,11 @@ class HealthState:
         """Delay the first check, but leave it half of the time in which it must pass."""
         self._due = max(self._due, min(until, self._deadline - self._within / 2))
 
+    def unreported_failures(self) -> int:
+        """Return the failures since the first pass, if they are too few for a warning."""
+        is_quiet = self.phase is Phase.WELL and self._failures < _FAILURES_TO_WARN
+        return self._failures if is_quiet else 0
+
     def stop(self) -> None:
         """End the checks for good."""
         self._stopped = True

@@ -68,6 +68,10 @@ class HealthCheck:
             # Python can give a thread its starter's context, which may be a request's.
             Context().run(_fork.thread(self._run, "fencekv health").start)
 
+    def unreported_failures(self) -> int:
+        """A signal handler may call this, so it takes no mutex."""
+        return self._state.unreported_failures()
+
     def stop(self) -> None:
         self._stopping = True
         self._news.put(None)

@@ -152,8 +152,17 @@ class Reporter:
 
     def _remove_if_closed(self) -> None:
         if self._registration and self._farewell is not None:
-            passed = self._probation.last_report if self._farewell == STOPPED else None
-            self._registration.leave(self._farewell, self._encode(passed) if passed else None)
+            last = self._last_report() if self._farewell == STOPPED else None
+            self._registration.leave(self._farewell, self._encode(last) if last else None)
+
+    def _last_report(self) -> dict[str, object] | None:
+        """Return what rollouts lack at an orderly stop: a short job's pass, or failed checks."""
+        if not self._check:
+            return self._probation.last_report
+        failures, report = self._check.unreported_failures(), self._published
+        if failures and report.get("state") == "healthy":
+            return {**report, "failedChecks": failures}
+        return None
 
 
 def _now_ms() -> int:

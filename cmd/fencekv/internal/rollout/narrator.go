@@ -115,7 +115,6 @@ func (n *narrator) nameTask() string {
 }
 
 func (n *narrator) tellNote(ctx context.Context, note steering.Note, s *wire.RolloutStatus) {
-	stopped := term.Printable(note.Stop.Name)
 	switch note.Kind {
 	case steering.StageBegun:
 		fmt.Fprintln(n.app.Stderr, describeStage(&n.state.Record.Stages.Stage))
@@ -132,10 +131,7 @@ func (n *narrator) tellNote(ctx context.Context, note steering.Note, s *wire.Rol
 	case steering.TrialRepeated:
 		n.announceRepeat(ctx, s.Stages.Trials)
 	case steering.Stopped:
-		cli.Notef(n.app, "%s has stopped, so another process of its service must stay up for %s\n", stopped, n.bake)
-	case steering.KeepsStopping:
-		cli.Notef(n.app, "warning: processes such as %s keep stopping. Unless one stays up for %s, the rollout will time out and fail%s\n",
-			stopped, n.bake, n.adviseShorterBake(note.Stop.Longest))
+		cli.Notef(n.app, "%s has stopped, so the stage waits until its service has been healthy for %s\n", term.Printable(note.Stop.Name), n.bake)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
@@ -57,7 +56,7 @@ func (n *narrator) describeFailure(t turn) error {
 	case steering.Blocked:
 		return fmt.Errorf("%w\n%w", n.describeTimeout(t), errUntested)
 	case steering.ShortLived:
-		return fmt.Errorf("%s has stopped with the new values, and no process of its service has stayed up for the bake of %s within the rollout-timeout of %s",
+		return fmt.Errorf("%s has stopped with the new values, and its service has not stayed healthy for the bake of %s within the rollout-timeout of %s",
 			t.step.Stop.Name, n.bake, n.timeout)
 	}
 	return t.err
@@ -74,22 +73,13 @@ func (n *narrator) describeTimeout(t turn) error {
 // adviseEnds returns advice for a failure that harmless ends of processes can cause too, or "".
 func (n *narrator) adviseEnds(step steering.Step) string {
 	if step.Failure == steering.ShortLived {
-		return "Find out why it stopped: the new values may make a liveness probe fail" + n.adviseShorterBake(step.Stop.Longest)
+		return "Find out why it stopped: the new values may make a liveness probe fail"
 	}
 	isSilent := step.Failure == steering.Died || step.Failure == steering.Deserted
 	if isSilent && n.state.Record.Policy() == records.SingleTrial {
 		return "A deployment or a scale-in looks the same" + n.advise("To let a successor try the change first", "repeat-trial", "true")
 	}
 	return ""
-}
-
-// adviseShorterBake returns a further line with a bake that processes of this lifetime outlast, or "".
-func (n *narrator) adviseShorterBake(lifetime time.Duration) string {
-	bake := max(time.Second, (lifetime / 2).Truncate(time.Second))
-	if lifetime == 0 || bake >= n.bake {
-		return ""
-	}
-	return n.advise("If you restart the processes that often on purpose", "bake", bake.String())
 }
 
 // printFailure prints an error that doesn't end the command. Consumers have written parts of it.

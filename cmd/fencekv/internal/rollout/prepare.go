@@ -154,6 +154,9 @@ func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 	if err := p.prepareStages(ctx, &s); err != nil {
 		return err
 	}
+	if p.target == "" && !p.flags.Changed("rollout") {
+		p.record.SpareEnded()
+	}
 	if p.entrusts() {
 		p.record.Entrust(p.settings().Stored())
 	}

@@ -80,6 +80,11 @@ final class HealthChecker {
     return state.warning();
   }
 
+  /** The caller holds the lock. */
+  long unreportedFailures() {
+    return state.unreportedFailures();
+  }
+
   private void keepChecking(Runnable afterStep) {
     while (!isStopped()) {
       Thread.interrupted(); // only stop ends this thread

@@ -70,6 +70,11 @@ final class HealthState {
     return warning;
   }
 
+  /** Returns the failures since the first pass, if they are too few for a warning. */
+  long unreportedFailures() {
+    return phase == Phase.WELL && failures < FAILURES_TO_WARN ? failures : 0;
+  }
+
   long timeout() {
     return timeout;
   }

@@ -18,6 +18,7 @@ final class Reporter {
   private volatile boolean started;
   private volatile boolean lastWasHealthy; // by what the program has said
   private volatile String passReport; // that a canary leaves at an orderly exit, or null
+  private volatile String failuresReport; // that adds failed checks at an orderly exit, or null
   private final HealthChecker checker;
 
   private final ReentrantLock lock = new ReentrantLock(); // guards the rest
@@ -26,6 +27,7 @@ final class Reporter {
   private HealthState.Phase publishedPhase;
   private String publishedWarning;
   private String publishedFailure;
+  private long notedFailures; // in failuresReport
   private String store;
   private long failed; // the first revision that was refused since it was healthy
   private Map<String, Object> report;
@@ -133,7 +135,7 @@ final class Reporter {
     boolean hasOtherCause =
         checker.phase() == HealthState.Phase.SICK && !checker.failure().equals(publishedFailure);
     return checker.phase() != publishedPhase || !checker.warning().equals(publishedWarning)
-        || hasOtherCause;
+        || hasOtherCause || checker.unreportedFailures() != notedFailures;
   }
 
   /** Makes the newest report. Returns null if there was nothing to write. */
@@ -158,6 +160,9 @@ final class Reporter {
     if (healthy) {
       probation.cancel();
     }
+    notedFailures = checker.unreportedFailures();
+    failuresReport = healthy && notedFailures > 0
+        ? Json.write(withFields(Map.of("failedChecks", notedFailures))) : null;
     store = said.position().storeId();
     publishedPhase = phase;
     publishedWarning = checker.warning();
@@ -231,9 +236,13 @@ final class Reporter {
     return registration;
   }
 
-  /** Lets a short job pass. A shutdown hook can't tell such a job from a crash, so it doesn't. */
+  /**
+   * Adds failed checks, or lets a short job pass. A shutdown hook can't tell such a job from a
+   * crash, so it lets none pass.
+   */
   private Optional<String> lastReport() {
-    return Optional.ofNullable(passReport).filter(unused -> !Termination.mayFollowCrash());
+    return Optional.ofNullable(passReport).filter(unused -> !Termination.mayFollowCrash())
+        .or(() -> Optional.ofNullable(failuresReport));
   }
 
   private String farewell() {
