@@ -130,7 +130,7 @@ func TestSuccessorOutlastsLeaderAndPipeline(t *testing.T) {
 func TestServiceWithoutConsumers(t *testing.T) {
 	inPods(t, 1, func(c *company, web []func()) {
 		const change = "{web: {a: new}, api: {a: new}}"
-		j := c.launch("apply - app/ --stages= --bake 20s --rollout-timeout 30s", change)
+		j := c.launch("apply - app/ --rollout --stages= --bake 20s --rollout-timeout 30s", change)
 		time.Sleep(5 * time.Second)
 		for _, stop := range web {
 			stop()

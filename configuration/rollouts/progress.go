@@ -343,7 +343,8 @@ func (sc *scope) addUntried(p *wire.StageProgress, all []judged) {
 	}
 	services := map[*service]*process{}
 	for _, j := range all {
-		if j.state == wire.ConsumerHealthy && j.newest().hasTried(r.Revision) {
+		isHealthy := j.state == wire.ConsumerHealthy && j.newest().hasTried(r.Revision)
+		if isHealthy || sc.stopsOf(j.service).hasEnded {
 			services[j.service] = j.newest()
 		}
 	}

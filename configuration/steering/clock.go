@@ -93,7 +93,9 @@ func (c *stageClock) isThrough(s wire.Survivors) bool {
 	return c.healthyFor(s, c.listedAt.Sub(c.bakeBegan)) >= c.bake
 }
 
-func (c *stageClock) lacksProcess(s wire.Survivors) bool { return len(s.Reports) == 0 && !c.isThrough(s) }
+func (c *stageClock) lacksProcess(s wire.Survivors) bool {
+	return len(s.Reports) == 0 && !c.isThrough(s)
+}
 
 // isBaked reports whether each service is through. A nil clock asks for none.
 func (c *stageClock) isBaked() bool {
