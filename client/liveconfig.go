@@ -182,9 +182,24 @@ func (l *LiveConfig[T]) start(ctx context.Context) error {
 		}
 		if !retried {
 			l.reportFirstFailure()
+			if l.tryOpenChange(ctx) {
+				return nil
+			}
 			return err
 		}
 	}
+}
+
+// tryOpenChange asks once more after a refusal at the start, and reports whether the program has values now. New code
+// may need a key that stages hold back.
+func (l *LiveConfig[T]) tryOpenChange(ctx context.Context) bool {
+	if !l.reporter.awaitRefusalOfHeld() {
+		return false
+	}
+	if answer, _ := l.source.read(traffic.With(ctx, traffic.Prompt)); answer != nil { // the refusal is the better error
+		l.receive(answer)
+	}
+	return l.Current() != nil
 }
 
 func (l *LiveConfig[T]) useCache() bool {

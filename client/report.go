@@ -150,9 +150,26 @@ func (r *Reporter) trying(t subject) {
 func (r *Reporter) Healthy(t *Tree) { r.set(wire.ConsumerHealthy, subject{Tree: t}, "") }
 
 // Refused says that your program does not work with t, and why. In the report, the values of t and of
-// earlier reports are replaced by the names of their keys, because they may be secret.
+// earlier reports are replaced by the names of their keys, because they may be secret. If these are its first
+// keys, and stages hold a change back from them, read again, because your program may now try that change.
 func (r *Reporter) Refused(t *Tree, why error) {
 	r.set(wire.ConsumerRefused, subject{Tree: t}, fmt.Sprint(why))
+	r.awaitRefusalOfHeld()
+}
+
+// awaitRefusalOfHeld reports whether the program refuses its first keys, which lack a change. It then waits a moment
+// until the store knows that, because the next read may get the change.
+func (r *Reporter) awaitRefusalOfHeld() bool {
+	r.mu.Lock()
+	last := r.newest
+	r.mu.Unlock()
+	if last.State != wire.ConsumerRefused || last.Running != 0 || len(last.Held) == 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), reportPatience)
+	defer cancel()
+	r.key.flush(ctx)
+	return true
 }
 
 // Stopping says that somebody has asked your program to exit. If it is still trying its keys at Close, that then

@@ -40,7 +40,7 @@ func Admit(s *fsm.State, prefixes []string, revision uint64, consumer string) (*
 			if r != nil && r.Stages != nil { // so that an admission raises the revision
 				a.Revision = max(a.Revision, written)
 			}
-			if !r.holdsBack() || r.admits(s, report) {
+			if !r.holdsBack() || r.admits(s, prefix, report) {
 				continue
 			}
 			shared := max(layer, prefix) // the longer one
@@ -77,7 +77,7 @@ func StandingOf(s *fsm.State, layer, consumer string) (standing Standing) {
 			continue
 		}
 		standing.DependsOn = append(standing.DependsOn, RecordKey(prefix))
-		if !r.admits(s, liveEntry(s, consumer)) {
+		if !r.admits(s, prefix, liveEntry(s, consumer)) {
 			standing.Excluded = append(standing.Excluded, fmt.Sprint(prefix, r.Revision))
 		}
 	}

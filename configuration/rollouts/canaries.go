@@ -77,7 +77,7 @@ func (a Around) Changes() (unfinished, undone, done []uint64) {
 // HeldFrom returns the changes that stages keep from a consumer. Its report is nil if it has none.
 func (a Around) HeldFrom(s *fsm.State, report *fsm.Entry) (changes []uint64) {
 	for _, r := range a.all {
-		if r.holdsBack() && !r.admits(s, report) {
+		if r.holdsBack() && !r.admits(s, r.prefix, report) {
 			changes = append(changes, r.Revision)
 		}
 	}

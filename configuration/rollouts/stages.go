@@ -31,13 +31,13 @@ func (r *Live) holdsBack() bool {
 	return r != nil && IsUnfinished(r.Phase) && r.HasStagesLeft()
 }
 
-// admits reports whether a report, which may be nil, belongs to one of the stages that are open.
-func (r *Live) admits(s *fsm.State, report *fsm.Entry) bool {
+// admits reports whether the consumer of a report, which may be nil, gets the change of the rollout of prefix.
+func (r *Live) admits(s *fsm.State, prefix string, report *fsm.Entry) bool {
 	st := r.Stages
 	switch {
 	case report == nil:
 		return false
-	case st.HasSuccessor(report.CreateRevision):
+	case st.HasSuccessor(report.CreateRevision), r.admitsStarter(s, prefix, report):
 		return true
 	case len(st.Services) == 0:
 		return report.CreateRevision <= st.Through
@@ -46,7 +46,38 @@ func (r *Live) admits(s *fsm.State, report *fsm.Entry) bool {
 	return said != nil && report.CreateRevision <= st.ThroughFor(serviceID(said.serviceOf(report.Now.Sender())))
 }
 
-// hasAdmitted is admits for a process that may have ended.
+// admitsStarter reports whether a process has started since the change, and has refused the values without it. It may
+// be new code that needs a key of the change, and it has nothing to lose. It takes no place in a stage.
+func (r *Live) admitsStarter(s *fsm.State, prefix string, e *fsm.Entry) bool {
+	if e.CreateRevision <= r.Revision {
+		return false
+	}
+	stored, isReport := readReport(s, e)
+	if !isReport {
+		return false
+	}
+	p := &process{entry: e, said: stored.said, last: stored.report}
+	for v, said := range p.history(anyValue) {
+		switch {
+		case newVersion(said.Revision, said.Held).has(r.Revision): // an earlier report says why it has the change
+		case !refusesFirstValues(said), oldestValue(e).Revision <= r.Revision:
+			return false
+		case v != e.Now:
+			return true
+		default: // a rollout that nobody drives may have failed without an undo
+			live := Read(s, prefix)
+			return IsUnderWay(live.Phase) || live.ContinuedBy != ""
+		}
+	}
+	return p.hasLostReports() // it has had the change for all the reports that the store keeps
+}
+
+// refusesFirstValues leaves out a sickness, because in an outage that would spread the change to each new process.
+func refusesFirstValues(r *wire.ConsumerReport) bool {
+	return r.State == wire.ConsumerRefused && r.Running == 0 && !r.Sick
+}
+
+// hasAdmitted reports whether a process, which may have ended, belongs to one of the stages that are open.
 func (r *Live) hasAdmitted(p *process) bool {
 	st := r.Stages
 	return p.entry.CreateRevision <= st.ThroughFor(serviceID(p.service)) || st.HasSuccessor(p.entry.CreateRevision)

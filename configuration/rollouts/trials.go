@@ -140,6 +140,9 @@ func (sc *scope) findPlaces(p *wire.StageProgress, all []judged) (places []place
 			continue
 		}
 		for n, ended := range ends {
+			if sc.isOutsideStages(ended) {
+				continue
+			}
 			meaning := judgeEnd(sc.collectEnd(ends, n))
 			places = append(places, place{judged: j, ended: ended, meaning: meaning, id: ended.entry.CreateRevision})
 		}
@@ -149,6 +152,12 @@ func (sc *scope) findPlaces(p *wire.StageProgress, all []judged) (places []place
 		p.Failure = fmt.Sprintf(second, "a consumer")
 	}
 	return places
+}
+
+// isOutsideStages reports whether a process had the change only because it could not start without it.
+func (sc *scope) isOutsideStages(p *process) bool {
+	r := sc.rollout
+	return r.holdsBack() && !r.hasAdmitted(p) && r.admitsStarter(sc.s, sc.prefix, p.entry)
 }
 
 // missesSuccessor reports whether the report of a successor has expired and returned, or was forgotten. A restore

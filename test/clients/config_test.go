@@ -181,6 +181,15 @@ func takesPartInStages(s *configService) {
 	s.awaitReport(canary, wire.ConsumerHealthy, s.node.Entry(s.t, s.root+"web/mode").Revision)
 	s.stop(s.startWith("good"), "good")
 	s.stop(s.startWith("good", "FENCEKV_AUTH_TOKEN="+wire.NewSecret().Text), "good")
+	newCode := s.start()
+	s.checks(newCode, "good", "no")
+	s.checks(newCode, "risky", "accept")
+	s.expect(newCode, "started", "risky")
+	s.awaitReport(newCode, wire.ConsumerHealthy, 0)
+	s.stop(newCode, "risky")
+	if cache := s.readCache(); strings.Contains(cache, "risky") {
+		s.t.Errorf("a program that can't start without the change has cached it: %s", cache)
+	}
 	s.stop(other, "good")
 	s.run("", "rollout", "accept", s.root+"web/")(0, "")
 	harness.Await(s.t, "the cache has the accepted value", func() bool { return strings.Contains(s.readCache(), "risky") })

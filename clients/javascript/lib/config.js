@@ -79,11 +79,20 @@ export class Config {
       }
       if (!this.#retries.delaysRefusal()) {
         await this.#reportFirstFailure();
+        if (await this.#tryOpenChange()) return;
         throw failure.error;
       }
       await sleep(Math.max(this.#retries.waitMs(), 100), this.#closed.signal);
       this.#closed.signal.throwIfAborted();
     }
+  }
+
+  // Asks once more after a refusal, because new code may need a key that stages hold back.
+  async #tryOpenChange() {
+    if (!this.#reporter.isHeldBack) return false;
+    const offer = await this.#offers.ask(EAGER).catch(() => undefined); // the refusal says more
+    if (offer) await this.#consider(offer);
+    return Boolean(this.#current);
   }
 
   // Returns {error} unless there is a value.

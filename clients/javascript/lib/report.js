@@ -59,6 +59,11 @@ export class Reporter {
     if (isNew && state !== "healthy") await Registration.awaitPut(this.#registration);
   }
 
+  // Whether the consumer's keys lack a change.
+  get isHeldBack() {
+    return Boolean(this.#said?.held);
+  }
+
   // Ends the health checks, so that a drain is not taken for sickness.
   stopping() {
     this.#check?.stop();

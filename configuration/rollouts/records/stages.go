@@ -16,7 +16,8 @@ import (
 //     and a new consumer is never among them, even if it replaces a canary. With the size "each", every
 //     service has its own number. Only successors are named one by one.
 //  3. A key is held back while it has the revision of the change. Stages don't hold a later write back.
-//  4. Only a write of the record admits anybody. The death of the pipeline changes nothing.
+//  4. Only a write of the record admits anybody to a stage. The death of the pipeline changes nothing.
+//  5. A process that can't start without the change gets it outside the stages.
 
 // Stages is the part of a Record that says who may use the change.
 type Stages struct {

@@ -84,6 +84,9 @@ func (q *admissionQuery) admit(state *fsm.State) (admission, error) {
 	others, err := rollouts.Admit(state, q.prefixes, q.revision, "")
 	if err == nil && !others.Outdated {
 		own.Records = others.Records
+		if len(own.Held) > 0 { // its own refusal may admit it
+			own.Records = append(own.Records, q.consumer)
+		}
 		return admission{Admission: own, canary: len(others.Held) > len(own.Held)}, nil
 	}
 	for _, prefix := range q.prefixes { // it isn't known what the others run

@@ -193,6 +193,8 @@ class _Follower:
                     self._report_first_failure()
                     self._reporter.end_silence()  # values that stop a start do make a difference
                     self._reporter.await_put()
+                    if self._try_open_change():
+                        break
                     raise error
                 _cancel.sleep(max(self._retries.wait(), 0.1))
             self.follow_in_thread()
@@ -253,6 +255,16 @@ class _Follower:
         assert offer
         self._trouble = ""
         return self._consider(offer)
+
+    def _try_open_change(self) -> bool:
+        """Ask once more after a refusal, because new code may need a key that stages hold back."""
+        if not self._reporter.is_held_back():
+            return False
+        try:
+            offer = self._offers.ask()
+        except (Error, ValueError):  # the refusal is the better error
+            return False
+        return offer is not None and self._consider(offer) is None
 
     def _run(self) -> None:
         with suppress(_cancel.Cancelled):

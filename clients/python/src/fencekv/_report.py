@@ -118,6 +118,10 @@ class Reporter:
         """Report whether the consumer refuses its keys, and has never worked with others."""
         return self._said.get("state") == "refused" and "runningHeld" not in self._said
 
+    def is_held_back(self) -> bool:
+        """Report whether the consumer's keys lack a change."""
+        return bool(self._said.get("held"))
+
     def stop_checks(self) -> None:
         if self._check:
             self._check.stop()

@@ -95,7 +95,7 @@ func (x *executor) rollOut(ctx context.Context, c *cli.Caller) (int, error) {
 	defer r.warmUp.stop()
 	defer r.proof.stop()
 	defer cancel()
-	code, err := r.supervise(ctx)
+	code, err := r.supervise(ctx, c)
 	r.reportEnd(code, err)
 	return code, r.secrets.ForLog(err)
 }
@@ -105,7 +105,7 @@ func (x *executor) rollOut(ctx context.Context, c *cli.Caller) (int, error) {
 func (r *rollout) readFirst(ctx context.Context, c *cli.Caller) error {
 	// Values are saved when they have worked.
 	err := r.cfg.FirstFromStore(ctx, r.app, c, func(t *client.Tree) (err error) {
-		r.seen = t
+		r.seen, r.problem = t, ""
 		if r.newest, err = r.configure(t); err != nil {
 			r.problem = err.Error()
 			r.reporter.Refused(t, err)
@@ -143,19 +143,57 @@ func (r *rollout) configure(t *client.Tree) (*configuration, error) {
 }
 
 // supervise starts the command and rolls out changes until it ends.
-func (r *rollout) supervise(ctx context.Context) (int, error) {
-	err := r.try(r.newest)
-	if err != nil {
-		err = r.revert(ctx, err)
-	}
-	if err == nil {
-		err = r.keepUpToDate(ctx, r)
+func (r *rollout) supervise(ctx context.Context, c *cli.Caller) (int, error) {
+	first := r.newest
+	err := r.run(ctx)
+	if changed := r.findOpenChange(ctx, c, first, err); changed != nil {
+		cli.Notef(r.app, "fencekv: the command has failed without the change of an open rollout, so it tries that change\n")
+		if err != nil { // it is gone already
+			r.Process = nil
+		}
+		r.newest, r.seen = changed, changed.tree
+		err = r.run(ctx)
 	}
 	if err != nil {
 		return proc.CannotRun(err), err
 	}
 	r.finish()
 	return r.ExitCode(), nil
+}
+
+// run starts the command with the newest values, and returns when it has exited or can't work.
+func (r *rollout) run(ctx context.Context) error {
+	if failure := r.try(r.newest); failure != nil {
+		if err := r.revert(ctx, failure); err != nil {
+			return err
+		}
+	}
+	return r.keepUpToDate(ctx, r)
+}
+
+// findOpenChange gets the result of run. If the command has failed before it ever worked, it returns the first values
+// together with a change that stages were holding back. Otherwise it returns nil.
+func (r *rollout) findOpenChange(ctx context.Context, c *cli.Caller, first *configuration, failure error) *configuration {
+	hasWorked := r.worked != nil && r.worked.confirmed != nil
+	if hasWorked || r.life.state != serving || len(first.tree.Held) == 0 {
+		return nil
+	}
+	if failure == nil && r.ExitCode() != 0 {
+		failure = fmt.Errorf("the command ended with exit code %d", r.ExitCode())
+	}
+	if failure == nil {
+		return nil
+	}
+	r.reporter.Refused(first.tree, failure)
+	t := r.cfg.ReadAfterRefusal(ctx, c, first.tree)
+	if t == nil {
+		return nil
+	}
+	changed, err := r.configure(t)
+	if err != nil || changed.same(first) {
+		return nil
+	}
+	return changed
 }
 
 func (r *rollout) facts() execFacts {

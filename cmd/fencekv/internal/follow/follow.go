@@ -83,7 +83,7 @@ func (f *ConsumerFlags) Complete() (err error) {
 func (f *ConsumerFlags) First(ctx context.Context, a *cli.App, c *cli.Caller, use func(*client.Tree) error) error {
 	t, saved, err := f.read(ctx, a, c)
 	if err == nil {
-		if err := f.start(t, saved, use); err != nil {
+		if t, err = f.startOrTryChange(ctx, c, t, saved, use); err != nil {
 			return err
 		}
 		f.Keep(a, t)
@@ -106,7 +106,24 @@ func (f *ConsumerFlags) FirstFromStore(ctx context.Context, a *cli.App, c *cli.C
 	if err != nil {
 		return err
 	}
-	return f.start(t, saved, use)
+	_, err = f.startOrTryChange(ctx, c, t, saved, use)
+	return err
+}
+
+// startOrTryChange returns the keys with which the consumer has started.
+func (f *ConsumerFlags) startOrTryChange(ctx context.Context, c *cli.Caller, t, saved *client.Tree, use func(*client.Tree) error) (*client.Tree, error) {
+	err := f.start(t, saved, use)
+	if err == nil {
+		return t, nil
+	}
+	_, isEmpty := errors.AsType[*client.NoKeysError](err)
+	if isEmpty && f.reporter != nil && len(t.Held) > 0 { // use reports all other refusals
+		f.reporter.Refused(t, err)
+	}
+	if changed := f.ReadAfterRefusal(ctx, c, t); changed != nil {
+		return changed, f.start(changed, saved, use)
+	}
+	return nil, err
 }
 
 // read returns the current keys, and those of the cache if there are any. A new cluster that lacks the keys

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"iter"
+	"slices"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
@@ -29,6 +30,19 @@ func (f *ConsumerFlags) NewReporter(a *cli.App, c *cli.Caller, program string) *
 // Read returns the keys that the consumer may use now.
 func (f *ConsumerFlags) Read(ctx context.Context, c *cli.Caller) (*client.Tree, error) {
 	return c.NewGate(f.Prefix, f.reporter).WithCanaries().Read(ctx, func(ctx context.Context) (*client.Tree, error) { return f.Prefix.Read(ctx, c.Client) })
+}
+
+// ReadAfterRefusal is for a consumer that has reported the refusal of its first keys. It returns them together with the
+// change of an open rollout, which new code may need, or nil if the store has nothing else to give.
+func (f *ConsumerFlags) ReadAfterRefusal(ctx context.Context, c *cli.Caller, refused *client.Tree) *client.Tree {
+	if f.reporter == nil || len(refused.Held) == 0 || ctx.Err() != nil {
+		return nil
+	}
+	t, err := f.Read(ctx, c)
+	if err != nil || slices.Equal(t.Held, refused.Held) { // the refusal is the better error
+		return nil
+	}
+	return t
 }
 
 // follow is Layers.follow with only the changes to which the consumer is admitted.

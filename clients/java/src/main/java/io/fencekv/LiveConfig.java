@@ -236,7 +236,12 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
       platform.sleep(Math.max(retries.untilDue(), 100), () -> !closed);
     } else {
       reportFirstFailure();
-      throw why;
+      if (newest != null && !newest.held().isEmpty()) { // new code may need a key that is held back
+        source.read(Traffic.PROMPT).ifPresent(this::receive);
+      }
+      if (values.isEmpty()) {
+        throw why;
+      }
     }
   }
 
