@@ -77,6 +77,16 @@ func TestHealthyTimeAddsUp(t *testing.T) {
 	}
 }
 
+// If this fails, a change times out because some of the recycled workers are always starting.
+func TestStartingWorkersHoldUpNoStage(t *testing.T) {
+	inEmptyCompany(t, func(c *company) {
+		for range 8 {
+			c.recycled(25*time.Second, time.Second, func(_ string, check int64) bool { return check > 2 })
+		}
+		c.launch("apply - app/", "a: new").ends(0, "rolled out")
+	})
+}
+
 // If this fails, a value passes although a liveness probe stops each process that has it.
 func TestStopsBeforeFirstPassFailChange(t *testing.T) {
 	for _, flag := range []string{"", " --rollout"} {

@@ -181,6 +181,7 @@ func (sc *scope) addSurvivors(p *wire.StageProgress, all []judged) {
 		return
 	}
 	reports, spans, tried := map[*service][]uint64{}, map[*service][]wire.HealthySpan{}, map[*service]bool{}
+	starting := map[*service]int64{}
 	for _, j := range all {
 		newest := j.newest()
 		isOnTrial := !j.down && !j.unrelated && sc.wasOnTrial(newest, j.prefixes)
@@ -191,6 +192,9 @@ func (sc *scope) addSurvivors(p *wire.StageProgress, all []judged) {
 		if j.state == wire.ConsumerHealthy && usesChange {
 			reports[j.service] = append(reports[j.service], newest.entry.CreateRevision)
 			spans[j.service] = append(spans[j.service], sc.healthySpan(newest))
+		}
+		if isOnTrial && sc.isStartingWorker(j) {
+			starting[j.service]++
 		}
 		for _, ended := range j.processes {
 			if ended.hasStoppedWell() && sc.hasWorked(&ended.ConsumerReport) && sc.wasOnTrial(ended, j.prefixes) {
@@ -205,7 +209,7 @@ func (sc *scope) addSurvivors(p *wire.StageProgress, all []judged) {
 		}
 		survivors := wire.Survivors{
 			Service: serviceID(s.name), Reports: reports[s], Processes: stops.processes,
-			Healthy: joinSpans(spans[s], stops.addsUp), AddsUp: stops.addsUp, Ended: stops.hasEnded,
+			Healthy: joinSpans(spans[s], stops.addsUp), AddsUp: stops.addsUp, Starting: starting[s], Ended: stops.hasEnded,
 		}
 		if stops.first != nil && !sc.staysBroken(s) {
 			survivors.Stopped = cmp.Or(stops.first.Name, "a consumer")
@@ -213,6 +217,15 @@ func (sc *scope) addSurvivors(p *wire.StageProgress, all []judged) {
 		p.Trials.Survivors = append(p.Trials.Survivors, survivors)
 	}
 	slices.SortFunc(p.Trials.Survivors, func(a, b wire.Survivors) int { return cmp.Compare(a.Service, b.Service) })
+}
+
+// isStartingWorker reports whether an instance counts for wire.Survivors.Starting.
+func (sc *scope) isStartingWorker(j judged) bool {
+	p, r := j.newest(), sc.rollout
+	if r.holdsBack() && !r.hasAdmitted(p) {
+		return false
+	}
+	return sc.stopsOf(j.service).addsUp && j.state == wire.ConsumerTrying && sc.isNew(p)
 }
 
 // healthySpan is for a process that has been healthy with the change.

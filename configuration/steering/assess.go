@@ -56,7 +56,7 @@ func (d *decision) assessStage() (finding, Failure) {
 	isFirst := st.Chosen == 0
 	if !d.Record.AdmitMore(n, d.Status.StoreRevision) {
 		d.noteRepeat()
-		return reachedIf(Unfilled(d.Status) == 0 && n.Healthy == n.Admitted), NoFailure
+		return reachedIf(Unfilled(d.Status) == 0 && n.Healthy+countStarting(d.Status) >= n.Admitted), NoFailure
 	}
 	isSmallest := st.Sizes[0] == wire.StageEach // a smaller stage would leave a service out
 	if isFirst && n.More == n.Consumers && !isSmallest {
@@ -81,7 +81,7 @@ func (d *decision) assessLastStage() (finding, Failure) {
 		}
 	}
 	switch {
-	case Unfilled(d.Status) > 0, n.Trying+n.Waiting > n.Untouched:
+	case Unfilled(d.Status) > 0, n.Trying+n.Waiting > n.Untouched+countStarting(d.Status):
 		return pending, NoFailure
 	case n.Healthy >= d.MinConsumers:
 		return reached, NoFailure
@@ -155,6 +155,13 @@ func Unfilled(s *wire.RolloutStatus) int { return int(trialsOf(s).Unfilled) }
 
 // Survivors returns nil unless the node has allowed orderly stops.
 func Survivors(s *wire.RolloutStatus) []wire.Survivors { return trialsOf(s).Survivors }
+
+func countStarting(s *wire.RolloutStatus) (n int64) {
+	for _, service := range Survivors(s) {
+		n += service.Starting
+	}
+	return n
+}
 
 func trialsOf(s *wire.RolloutStatus) wire.Trials {
 	if s.Stages == nil || s.Stages.Trials == nil {

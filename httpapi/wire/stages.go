@@ -146,6 +146,9 @@ type Survivors struct {
 	// AddsUp says that its processes live about as long as without the change. The spans then don't overlap, and their
 	// sum counts. Otherwise the change may be what stops them, so a single span must last for the bake.
 	AddsUp bool `json:"addsUp,omitempty"`
+	// Starting counts the new processes that still try the change, if the times add up. A stage doesn't wait for them,
+	// because some recycled workers are always starting.
+	Starting int64 `json:"starting,omitempty"`
 	// Ended says that all its processes have ended, healthy and in good order.
 	Ended bool `json:"ended,omitempty"`
 }
