@@ -13,7 +13,6 @@ type finding int
 const (
 	reached   finding = iota
 	pending           // only the consumers can change that
-	mustSave          // the nodes need the passed services
 	mustAdmit         // the store lacks the open stage, or some of its consumers
 )
 

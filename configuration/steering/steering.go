@@ -59,7 +59,6 @@ type State struct {
 	bakeFrom uint64       // the highest wire.Trials.BakeFrom
 	passed   *passedStage // the last one of this run; may be nil
 	unbaked  bool         // consumers were admitted since the last bake began
-	unsaved  bool         // the store may lack some of Record.Passed
 
 	exposed  map[string]bool // see noteExposed
 	isRevert bool            // see AfterRevert
@@ -114,7 +113,6 @@ func (s *State) BakeEnd() time.Time { return s.bake.end }
 
 // copyAt copies all that a decision changes in place.
 func (s State) copyAt(now time.Time) State {
-	s.Record.Passed = maps.Clone(s.Record.Passed)
 	if s.Record.Stages != nil {
 		s.Record.Stages = new(*s.Record.Stages)
 	}
@@ -146,8 +144,6 @@ func (d *decision) decide() Step {
 	case mustAdmit:
 		d.noteExposed()
 		return d.keepWaiting(Admit)
-	case mustSave:
-		return d.keepWaiting(Save)
 	case pending:
 		return d.keepWaiting(Wait)
 	}
@@ -157,9 +153,6 @@ func (d *decision) decide() Step {
 
 // completeLastStep starts the times that count from the end of a step, because a step can take long.
 func (d *decision) completeLastStep() {
-	if d.Stored {
-		d.unsaved = false
-	}
 	switch d.last {
 	case Bake:
 		d.beginBake()

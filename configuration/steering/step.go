@@ -19,7 +19,6 @@ const (
 	Watch Action = iota // do nothing; the consumers are where they should be
 	Wait                // do nothing; they are not there yet
 	Admit               // store the record, which opens a stage or admits consumers. A refusal interrupts the run
-	Save                // store the record, which has new passed services. A failure does no harm
 	Bake                // store the record, whose phase is only shown. A failure does no harm
 	Check               // run the check. A failure interrupts the run
 
@@ -33,10 +32,10 @@ const (
 )
 
 // Awaits reports whether the pipeline waits for consumers, or for the cluster.
-func (s Step) Awaits() bool { return s.Action == Wait || s.Action == Admit || s.Action == Save }
+func (s Step) Awaits() bool { return s.Action == Wait || s.Action == Admit }
 
 // Stores reports whether the step stores the record, and the rollout continues.
-func (s Step) Stores() bool { return s.Action == Admit || s.Action == Save || s.Action == Bake }
+func (s Step) Stores() bool { return s.Action == Admit || s.Action == Bake }
 
 // IsEnd reports whether the step ends the rollout, or its undo.
 func (s Step) IsEnd() bool { return s.Action >= Undo }
@@ -60,7 +59,7 @@ const (
 	Flapped             // a canary has failed some health checks, and those that are held back have not
 	Stalled             // the timeout has passed
 	Blocked             // the same, and only consumers that fail for other reasons are in the way
-	ShortLived          // the same, because no process of a service has outlasted the bake
+	ShortLived          // the same, because a service has not been healthy for the time of a bake
 )
 
 // IsUntested reports whether the failure says nothing against the change.
@@ -69,7 +68,7 @@ func (f Failure) IsUntested() bool { return f == Untested || f == Relapsed || f 
 // Note is an event that changes no decision.
 type Note struct {
 	Kind NoteKind
-	Stop Stop // only for Stopped and KeepsStopping
+	Stop Stop // only for Stopped
 }
 
 // NoteKind names an event.
@@ -84,12 +83,10 @@ const (
 	BakeSkipped                    // the stage has added no consumer
 	TrialRepeated                  // the first consumer has ended without reporting a failure
 	Stopped                        // the stage waits for another process of a service
-	KeepsStopping                  // that one has stopped too
 	StagesSkipped                  // the stages have held back only sick consumers, which the change cures
 )
 
 // Stop is about a service whose processes stop before the bake is over.
 type Stop struct {
-	Name    string        // of the first consumer that has stopped
-	Longest time.Duration // for which one process was seen with the change
+	Name string // of the first consumer that has stopped
 }

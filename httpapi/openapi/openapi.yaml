@@ -4170,7 +4170,7 @@ components:
       properties:
         obstacle: {type: string, description: Why a rollout in stages can't begin.}
         failure: {type: string, description: Why the open stage can't succeed.}
-        retained: {type: boolean, description: "The prefix has a retention, which a change needs if it deletes keys."}
+        retained: {type: boolean, description: "The prefix has a retention, so the store keeps its previous values."}
         consumers: {type: integer, format: int64, description: To which the change may make a difference.}
         admitted: {type: integer, format: int64, description: Of those.}
         healthy: {type: integer, format: int64, description: Of those that are admitted.}
@@ -4268,7 +4268,7 @@ components:
         survivors:
           type: array
           items: {$ref: '#/components/schemas/Survivors'}
-          description: The services in which one process must outlast the bake. Present only for the rollout of a target.
+          description: The services that must be healthy with the change for the time of a bake. Present only if the rollout repeats trials.
 
     Survivors:
       type: object
@@ -4279,6 +4279,18 @@ components:
         reports: {type: array, items: {type: integer, format: int64}, description: "For each process, the revision at which its report was created."}
         stopped: {type: string, description: The name of the first consumer that the change may have made stop.}
         processes: {type: integer, format: int64, description: "How many have had the change, also those that have ended."}
+        healthy: {type: array, items: {$ref: '#/components/schemas/HealthySpan'}, description: "When its processes were healthy with the change, the earliest first."}
+        addsUp: {type: boolean, description: "Its processes live about as long as without the change, so the sum of the spans counts. Otherwise a single one must last for the bake."}
+        starting: {type: integer, format: int64, description: "How many new processes still try the change, if the spans add up. A stage doesn't wait for them."}
+        ended: {type: boolean, description: "All its processes have ended, healthy and in good order."}
+
+    HealthySpan:
+      type: object
+      description: A time in the past. Its bounds count back from the response.
+      required: [fromMsAgo, toMsAgo]
+      properties:
+        fromMsAgo: {type: integer, format: int64}
+        toMsAgo: {type: integer, format: int64, description: 0 while a process runs.}
 
     StageServices:
       type: object
@@ -4539,6 +4551,12 @@ components:
           description: >-
             Only in a refusal: its cause is the health check, and not a refusal of values. The
             reason then begins with `fails its health check: `.
+        failedChecks:
+          type: integer
+          format: int64
+          description: >-
+            Only in the last report before an orderly stop: how many checks have failed since its
+            first pass with these keys, if they were too few for a `checkFailure`.
         checkFailure:
           type: string
           description: >-

@@ -152,9 +152,6 @@ func (p *pipeline) perform(ctx context.Context, t turn) (stored bool, err error)
 			return false, nil
 		}
 		return err == nil, err
-	case steering.Save:
-		_, err := p.recorder.writeRecord(ctx, &t.state.Record) // the next status shows a lost lock
-		return err == nil, nil
 	case steering.Bake:
 		_, err := p.recorder.writeRecord(ctx, &t.state.Record)
 		p.narrator.announceBake(ctx, t.status)
