@@ -150,7 +150,7 @@ func (r *run) poll(words []string, interrupted bool) {
 	facts := Facts{Interrupted: interrupted}
 	switch r.step.Action {
 	case Admit, Bake, Undo:
-		r.stored, facts.Stored = r.state.Record, true
+		r.stored = r.state.Record
 	}
 	r.now = r.now.Add(r.step.Pause + readTime)
 	facts.Now, facts.Status = r.now, r.status(words)

@@ -69,7 +69,6 @@ type Facts struct {
 	Now    time.Time
 	Status *wire.RolloutStatus // read after the step; nil if that has failed
 
-	Stored      bool // the step has written the record
 	Interrupted bool // the step has failed, for example its check, or the run must stop
 }
 

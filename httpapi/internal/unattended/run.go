@@ -80,12 +80,10 @@ func (r *run) steer(ctx context.Context) error {
 	}
 	state, step := steering.Start(steering.ForNode(r.leader.Name, r.live.Unattended), r.live.Record, time.Now())
 	for {
-		var facts steering.Facts
 		if step.Stores() {
 			if err := r.store(ctx, &state.Record); err != nil {
 				return err
 			}
-			facts.Stored = true
 		}
 		select {
 		case <-time.After(r.leader.stretch(step.Pause)):
@@ -98,7 +96,7 @@ func (r *run) steer(ctx context.Context) error {
 		if err := r.read(ctx); err != nil {
 			return err
 		}
-		facts.Status, facts.Now = r.status(ctx), time.Now()
+		facts := steering.Facts{Status: r.status(ctx), Now: time.Now()}
 		state, step = steering.Next(state, facts)
 		if step.IsEnd() || step.Action == steering.Check {
 			return r.end(ctx, state.Record, step, facts.Status)

@@ -120,11 +120,11 @@ func (p *pipeline) steer(ctx context.Context, t turn) turn {
 	defer p.narrator.showProgress()()
 	for {
 		p.narrator.tell(ctx, t)
-		stored, err := p.perform(ctx, t)
+		err := p.perform(ctx, t)
 		if err == nil {
 			err = pause(ctx, t.step.Pause)
 		}
-		facts := steering.Facts{Stored: stored, Interrupted: err != nil}
+		facts := steering.Facts{Interrupted: err != nil}
 		if err == nil {
 			facts.Status, err = p.readStatus(ctx, &t.state)
 		}
@@ -143,23 +143,21 @@ func (p *pipeline) steer(ctx context.Context, t turn) turn {
 	}
 }
 
-// perform reports whether it has stored the record. An error interrupts the run.
-func (p *pipeline) perform(ctx context.Context, t turn) (stored bool, err error) {
+// perform returns an error if the step interrupts the run.
+func (p *pipeline) perform(ctx context.Context, t turn) error {
 	switch t.step.Action {
 	case steering.Admit:
 		_, err := p.recorder.writeRecord(ctx, &t.state.Record)
-		if isOutage(err) { // the next status shows whether the write has to be made again
-			return false, nil
+		if !isOutage(err) { // otherwise the next status shows whether the write has to be made again
+			return err
 		}
-		return err == nil, err
 	case steering.Bake:
-		_, err := p.recorder.writeRecord(ctx, &t.state.Record)
+		_, _ = p.recorder.writeRecord(ctx, &t.state.Record) // the phase is only shown
 		p.narrator.announceBake(ctx, t.status)
-		return err == nil, nil
 	case steering.Check:
-		return false, p.runCheck(ctx)
+		return p.runCheck(ctx)
 	}
-	return false, nil
+	return nil
 }
 
 // end performs the step that ends the rollout, and returns how the command exits.
