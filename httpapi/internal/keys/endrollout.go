@@ -232,6 +232,9 @@ func (e *ending) decide(ctx context.Context, txn *fsm.Txn, lock string) (d fsm.D
 	case len(txn.Ops) == 0: // a resend
 		d, err = e.commit(ctx, txn)
 	case e.own != 0:
+		if len(txn.Ops) == 1 { // the record is outside the prefix, so only a check lets a stale token be refused as stale
+			txn.Ops = append(txn.Ops, &fsm.Check{Key: e.prefix + "@rollout", If: fsm.Condition{Absent: true}})
+		}
 		d, err = e.commit(ctx, txn, e.own)
 	case lock != "":
 		d, err = e.commit(ctx, txn, e.token)
