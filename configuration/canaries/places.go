@@ -125,13 +125,13 @@ func (n *round) watch(place int) {
 	}
 }
 
-// hasBegun reports whether the report of a canary is about the writes of its trial. A refusal is not if it also covers
-// a write that the trial leaves out. That happens to an instance which becomes its own second canary.
+// hasBegun reports whether the report of a canary is about the writes of its trial. A refusal is not if one of its
+// values is from a write that the trial leaves out. That happens to an instance which becomes its own second canary.
 func (n *round) hasBegun(m *member, t *trial) bool {
 	if m.refusesValues() {
 		leftOut := upTo(t.Values.newest()).without(t.Values.union(n.released, m.inUse(n.s)))
 		for _, k := range n.keys {
-			if slices.ContainsFunc(k.writes, func(write uint64) bool { return leftOut.has(write) && m.has(write) }) {
+			if own := slices.IndexFunc(k.writes, m.has); own >= 0 && leftOut.has(k.writes[own]) {
 				return false
 			}
 		}
