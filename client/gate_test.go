@@ -144,7 +144,7 @@ func playStages(t *testing.T, steps []stageStep) {
 		if got != want {
 			t.Fatalf("step %d asks for %s, want %s", i, got, want)
 		}
-		if runs := r.newest.State != ""; q.Has("canary") != runs {
+		if runs := newestOf(r).State != ""; q.Has("canary") != runs {
 			t.Errorf("step %d asks %s, but the program runs: %t", i, q.Encode(), runs)
 		}
 		if wait, _ := time.ParseDuration(q.Get("wait")); wait > 25*time.Second {
@@ -154,16 +154,23 @@ func playStages(t *testing.T, steps []stageStep) {
 		if step.Delayed {
 			time.Sleep(time.Second - time.Millisecond)
 			synctest.Wait()
-			if r.newest.State != wire.ConsumerTrying {
-				t.Errorf("step %d reports %s within a second", i, r.newest.State)
+			if newestOf(r).State != wire.ConsumerTrying {
+				t.Errorf("step %d reports %s within a second", i, newestOf(r).State)
 			}
 			time.Sleep(time.Millisecond)
 		}
 		time.Sleep(time.Millisecond)
 		synctest.Wait()
-		n := r.newest
+		n := newestOf(r)
 		if diff := cmp.Diff(step.Shows, shown) + cmp.Diff(step.Report, stageReport{n.State, n.Revision, n.Running, n.Held, n.RunningHeld}); diff != "" {
 			t.Fatalf("step %d (-want +got):\n%s", i, diff)
 		}
 	}
+}
+
+// newestOf takes the lock, because the timer of a probation writes the report too.
+func newestOf(r *Reporter) wire.ConsumerReport {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.newest
 }
