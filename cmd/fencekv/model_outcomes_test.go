@@ -28,6 +28,7 @@ const (
 type exception string
 
 const (
+	recycledWorkers    exception = "Recycled workers"
 	unprovenCure       exception = "Unproven cure"
 	sharedCure         exception = "Shared cure"
 	inheritedFailure   exception = "Inherited failure"
@@ -40,7 +41,7 @@ const (
 )
 
 var allExceptions = []exception{
-	unprovenCure, sharedCure, brokenCanary, unreportedSickness, noRecovery, stuckCure, crashLoop, inheritedFailure, falseCure,
+	recycledWorkers, unprovenCure, sharedCure, brokenCanary, unreportedSickness, noRecovery, stuckCure, crashLoop, inheritedFailure, falseCure,
 	lateFailure, writeInOutage, lostCanary, secondCanary, startInRestore, failedCanary,
 }
 

@@ -119,7 +119,7 @@ func (w *world) checkTarget(c *fleetChange, mayBeHidden bool) {
 		w.breaks(adviceHeals, "orderly stops have failed the rollout of %s:\n%s", c.value, c.output)
 	case !c.isBad(), !hasPassed:
 	case mayBeHidden:
-		tally.add("exception: a late failure in recycled workers", 1)
+		tally.add("exception: "+string(recycledWorkers), 1)
 	default:
 		w.breaks(stagesHoldBack, "%s has passed a stage, although its service has not stayed healthy for the bake", c.value)
 	}
