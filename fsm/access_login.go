@@ -60,7 +60,7 @@ func (t *accessTable) removeLogins(all ...*Login) {
 	for _, l := range all {
 		t.logins.Delete(l.ID)
 		t.loginsBySubject.Delete(l.subjectKey() + l.ID)
-		if p := t.Person(l.Principal); p != nil && len(t.sessionsOf(p)) == 0 {
+		if p := t.Person(l.Principal); p != nil && len(t.SessionsOf(p)) == 0 {
 			t.people.Delete(p.ID)
 		}
 	}

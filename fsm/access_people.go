@@ -92,8 +92,8 @@ func (t *accessTable) People() iter.Seq[*Person] {
 // PersonCount returns the number of people, in constant time.
 func (t *accessTable) PersonCount() int { return t.people.Len() }
 
-// sessionsOf returns the logins of p.
-func (t *accessTable) sessionsOf(p *Person) []*Login {
+// SessionsOf returns the logins of p.
+func (t *accessTable) SessionsOf(p *Person) []*Login {
 	l := Login{Issuer: p.Issuer, Subject: p.Subject}
 	return slices.Collect(withPrefix(t.loginsBySubject, l.subjectKey(), ""))
 }
@@ -108,7 +108,7 @@ func (t *accessTable) reviewPeople(removed []string) {
 	var ended []*Login
 	for _, id := range removed {
 		if p := t.Person(id); p != nil {
-			ended = append(ended, t.sessionsOf(p)...)
+			ended = append(ended, t.SessionsOf(p)...)
 		}
 	}
 	next := newSortedMap[string, *personRights]()
@@ -116,7 +116,7 @@ func (t *accessTable) reviewPeople(removed []string) {
 		if rights := t.roleIndex.deriveRights(p); rights != nil {
 			next.Load(p.ID, rights)
 		} else {
-			ended = append(ended, t.sessionsOf(p)...)
+			ended = append(ended, t.SessionsOf(p)...)
 		}
 	}
 	t.people = next

@@ -81,7 +81,7 @@ func (op *SignIn) apply(b *Batch) Decision {
 	rights := b.s.roleIndex.deriveRights(&p)
 	if rights == nil {
 		if known != nil {
-			b.reviseSessions(b.s.sessionsOf(known)...)
+			b.reviseSessions(b.s.SessionsOf(known)...)
 		}
 		return *b.refuse(Unauthenticated)
 	}
@@ -90,7 +90,7 @@ func (op *SignIn) apply(b *Batch) Decision {
 		return *b.refuse(Unauthenticated)
 	}
 	// As for workloads, nobody pushes out another's login, and a full table still takes a person's first.
-	switch sessions := b.s.sessionsOf(&p); {
+	switch sessions := b.s.SessionsOf(&p); {
 	case len(sessions) == 0 && b.s.people.Len() >= MaxPeople:
 		return *b.refuseLimit("people", MaxPeople)
 	case len(sessions) >= MaxSessions || len(sessions) > 0 && b.s.logins.Len() >= MaxLogins:

@@ -20,6 +20,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/admit"
 	"github.com/fencekv/fencekv/httpapi/internal/answer"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
+	"github.com/fencekv/fencekv/httpapi/internal/driver"
 	"github.com/fencekv/fencekv/httpapi/internal/expiry"
 	"github.com/fencekv/fencekv/httpapi/internal/keys"
 	"github.com/fencekv/fencekv/httpapi/internal/locks"
@@ -27,7 +28,6 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/metrics"
 	"github.com/fencekv/fencekv/httpapi/internal/releases"
 	"github.com/fencekv/fencekv/httpapi/internal/store"
-	"github.com/fencekv/fencekv/httpapi/internal/unattended"
 	"github.com/fencekv/fencekv/httpapi/internal/unseen"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/trouble"
@@ -56,7 +56,7 @@ type Handler struct {
 	metrics   *metrics.Set
 	unseen    *unseen.Memory
 	locks     *locks.Handlers
-	rollouts  *unattended.Leader
+	rollouts  *driver.Leader
 	releases  *releases.Leader
 
 	draining context.Context // ends with Drain
@@ -99,7 +99,7 @@ func New(cfg Config) (*Handler, error) {
 	groups := h.newGroups(&cfg)
 	h.routes = h.router(groups.routes())
 	h.orderTreeWrites()
-	h.rollouts = &unattended.Leader{
+	h.rollouts = &driver.Leader{
 		Node: node, Name: h.name, Now: h.access.Clock.Now, Submitter: h.submitter, Log: cfg.Logger.Named("rollouts"),
 		CompleteQuery: groups.keys.CompleteQuery, PlanAbort: keys.PlanAbort,
 	}

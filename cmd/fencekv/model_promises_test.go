@@ -410,9 +410,8 @@ func (w *world) checkReach(p *program) {
 		if c == nil || !c.isStaged() || c.accepted {
 			continue
 		}
-		sizes := strings.Split(c.method, ",")
-		if reached := c.reached(w.instances("")); len(c.stages) <= len(sizes) && reached > c.places(sizes[:len(c.stages)]) {
-			w.breaks(stagesHoldBack, "%s has reached %d instances in stage %d", value, reached, len(c.stages))
+		if reached := c.reached(w.instances("")); c.exceeds(len(c.stages), reached) {
+			w.running.Go(func() { w.checkUnannouncedStage(c, reached) })
 		}
 		s := p.life.service
 		hadCanary := s.has(func(other *program) bool {
@@ -423,6 +422,28 @@ func (w *world) checkReach(p *program) {
 			w.breaks(stagesHoldBack, "%s has got past the canary of %s", value, s.name)
 		}
 	}
+}
+
+func (c *fleetChange) exceeds(stage, reached int) bool {
+	sizes := strings.Split(c.method, ",")
+	return stage <= len(sizes) && reached > c.places(sizes[:stage])
+}
+
+// checkUnannouncedStage asks the store, because the leader opens a stage a moment before the job can announce it.
+func (w *world) checkUnannouncedStage(c *fleetChange, reached int) {
+	s, err := w.viewers["admin"].RolloutStatus(w.t.Context(), c.prefix())
+	if w.t.Context().Err() != nil {
+		return
+	}
+	w.locked(func() {
+		stage := len(c.stages)
+		if err == nil && s.Rollout.Revision == c.revision {
+			stage = int(s.Rollout.Stage.Number)
+		}
+		if c.exceeds(stage, reached) {
+			w.breaks(stagesHoldBack, "%s has reached %d instances in stage %d", c.value, reached, stage)
+		}
+	})
 }
 
 // wasReadyFor reports whether a consumer has started in time to be in the first stage of a change, which is over.

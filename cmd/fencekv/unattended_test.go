@@ -90,9 +90,8 @@ func TestLeaderFinishesRollout(t *testing.T) {
 		s.killAfter(10*time.Second, goodMerge, "")
 		s.awaitNode()
 		s.metricsAre(0, 1)
-		time.Sleep(28 * time.Second)
 		s.have("size=2", "w1")
-		time.Sleep(45 * time.Second)
+		time.Sleep(45 * time.Second) // for the rest of this bake, and the last one
 		s.nodeHasEnded(wire.PhaseDone)
 		s.allHave("size=2")
 		s.metricsAre(0, 0)

@@ -87,7 +87,7 @@ func TestLeaderUndoesBesideOtherWrite(t *testing.T) {
 func TestLeaderKeepsCorrectedChange(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.killAfter(2*time.Second, "{password: typo, size: 2}", "")
-		time.Sleep(client.DefaultTTL)
+		time.Sleep(3 * time.Second) // its canary is not sick yet
 		s.fencekv("put app/password old"+s.asAdmin, "", 0, "")
 		time.Sleep(3 * time.Minute)
 		s.nodeHasEnded(wire.PhaseDone)

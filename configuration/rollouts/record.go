@@ -40,6 +40,12 @@ const recordSuffix = "@rollout"
 // RecordKey returns the key of the Record for a prefix.
 func RecordKey(prefix string) string { return wire.RolloutPrefix + prefix + recordSuffix }
 
+// PrefixOfRecord is the reverse of RecordKey.
+func PrefixOfRecord(key string) (prefix string, isRecord bool) {
+	prefix, isRecord = strings.CutSuffix(strings.TrimPrefix(key, wire.RolloutPrefix), recordSuffix)
+	return prefix, isRecord && strings.HasSuffix(prefix, "/")
+}
+
 // PipelineLock returns the lock that a pipeline holds while it watches. The lock of the prefix doesn't
 // show that, because it may belong to a longer job that has only passed on its token.
 func PipelineLock(prefix string, token uint64) string {
@@ -66,8 +72,7 @@ func All(s *fsm.State, now time.Time, mayRead func(key string) bool) iter.Seq[*w
 func recorded(s *fsm.State, under string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for key := range besideReports(s, wire.RolloutPrefix+under) {
-			prefix, isRecord := strings.CutSuffix(strings.TrimPrefix(key, wire.RolloutPrefix), recordSuffix)
-			if isRecord && strings.HasSuffix(prefix, "/") && !yield(prefix) {
+			if prefix, isRecord := PrefixOfRecord(key); isRecord && !yield(prefix) {
 				return
 			}
 		}
@@ -199,7 +204,7 @@ func decodeRecord(v *fsm.Value) *records.Record {
 
 // sizeWithoutTexts returns about how much memory r takes, which may be nil.
 func sizeWithoutTexts(r *records.Record) int {
-	words := 52
+	words := 70
 	if r != nil {
 		words += 5 * len(r.Passed)
 	}

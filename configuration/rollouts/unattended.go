@@ -11,12 +11,13 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// The leader continues a stuck rollout whose record has settings. This file says when it may, and who does so now.
+// The leader steers a rollout while its job lives, and continues a stuck one whose record is unattended. This file says
+// when it may, and who does so now.
 
 // MaxRecordAge keeps a forgotten rollout from releasing its change when nobody expects it.
 const MaxRecordAge = 24 * time.Hour
 
-// NodeHolder holds the lock of a prefix while a node writes the record. For an undo, that is AbortHolder.
+// NodeHolder holds the locks with which a node continues a rollout. For an undo, that is AbortHolder.
 const NodeHolder = "unattended rollout"
 
 // NodeLock returns the lock that a node holds while it continues a rollout. It blocks nobody. Each node has its own,
@@ -41,8 +42,20 @@ func (r *Live) findDriver(s *fsm.State, prefix string) (node string) {
 
 // Principal returns in whose name a node acts. That is the author of the record's value, which the log has checked,
 // and never a field, which the author could choose. It passes like a certificate from the time of that write.
-func (r *Live) Principal(now time.Time) fsm.Who {
-	return fsm.Who{Principal: r.Value.Author, Issued: r.Value.WallMs, At: now.UnixMilli()}
+// A person has no certificate, and passes only while one of their sessions lasts.
+func (r *Live) Principal(s *fsm.State, now time.Time) fsm.Who {
+	if r.Value.Person == "" {
+		return fsm.Who{Principal: r.Value.Author, Issued: r.Value.WallMs, At: now.UnixMilli()}
+	}
+	who := fsm.Who{Principal: r.Value.Person.ID(), At: now.UnixMilli()}
+	if person := s.Person(who.Principal); person != nil {
+		for _, session := range s.SessionsOf(person) {
+			if !session.HasExpired(who.At) {
+				who.Credential = session.ID
+			}
+		}
+	}
+	return who
 }
 
 // IsOrphan reports whether the leader may continue the rollout now. r may be nil.
@@ -53,12 +66,30 @@ func (r *Live) IsOrphan(s *fsm.State, prefix string, now time.Time) bool {
 	return r.findObstacle(s, prefix, now) == ""
 }
 
-// Entrusted yields the rollouts whose record has settings, by prefix.
-func Entrusted(s *fsm.State) iter.Seq2[string, *Live] {
-	return func(yield func(string, *Live) bool) {
+// Settings returns those by which the leader may steer the rollout now, or nil. r may be nil.
+func (r *Live) Settings(s *fsm.State, prefix string, now time.Time) *records.Settings {
+	switch {
+	case r.IsOrphan(s, prefix, now):
+		return r.Unattended
+	case r == nil, !IsUnderWay(r.Phase), r.Steered == nil:
+		return nil
+	case !r.IsSteerable(r.Steered), r.isBroughtBack(s, prefix):
+		return nil
+	}
+	return r.Steered
+}
+
+// Entrusted yields the prefixes whose record has settings.
+func Entrusted(s *fsm.State) iter.Seq[string] {
+	return func(yield func(string) bool) {
 		for prefix := range recorded(s, "") {
 			r := readStored(s, prefix) // Read may walk over the tree
-			if r != nil && r.Unattended != nil && !yield(prefix, Read(s, prefix)) {
+			if r == nil {
+				continue
+			}
+			isSteered := r.Steered != nil && r.isWatched(s, prefix)
+			needsLeader := isSteered || r.Unattended != nil
+			if needsLeader && !yield(prefix) {
 				return
 			}
 		}
@@ -67,10 +98,10 @@ func Entrusted(s *fsm.State) iter.Seq2[string, *Live] {
 
 // findObstacle returns wire.Rollout.Obstacle for a record with settings.
 func (r *Live) findObstacle(s *fsm.State, prefix string, now time.Time) string {
-	who := r.Principal(now)
+	who := r.Principal(s, now)
 	_, restore := s.Floor()
 	switch {
-	case !r.IsSteerable(), r.isBroughtBack(s, prefix):
+	case !r.IsSteerable(r.Unattended), !r.HasOldValues(), r.isBroughtBack(s, prefix):
 		return "its record is not as apply has stored it"
 	case r.Value.Person != "":
 		return "a person who has signed in has started it"

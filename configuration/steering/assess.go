@@ -25,19 +25,16 @@ func reachedIf(condition bool) finding {
 
 // assess compares the status with the goal of the activity.
 func (d *decision) assess() (finding, Failure) {
-	s := d.Status
-	if d.Activity == Undoing {
-		return reachedIf(s.Counts.Trying == 0 && !awaitsUndo(s)), NoFailure
-	}
+	s := d.status
 	if failure := d.findFailure(); failure != NoFailure {
 		return pending, failure
 	}
 	switch {
-	case d.Activity != Opening && !d.HoldsBack():
+	case d.activity != opening && !d.holdsBack():
 		return d.assessLastStage()
 	case s.Rollout.Stage == nil || s.Rollout.Stage.Number != d.Record.Stages.Number:
 		return mustAdmit, NoFailure
-	case d.Activity == Opening:
+	case d.activity == opening:
 		return reached, NoFailure
 	}
 	return d.assessStage()
@@ -45,25 +42,17 @@ func (d *decision) assess() (finding, Failure) {
 
 // assessStage is for a stage with a size. It puts the consumers that the stage lacks into the record.
 func (d *decision) assessStage() (finding, Failure) {
-	n, st := d.Status.Stages, d.Record.Stages
+	n, st := d.status.Stages, d.Record.Stages
 	if n.Untested {
 		return pending, Untested
 	}
-	if n.NoCanary > 0 && !slices.Contains(st.Sizes, wire.StageEach) {
-		d.note(NoCanary)
-	}
-	isFirst := st.Chosen == 0
-	if !d.Record.AdmitMore(n, d.Status.StoreRevision) {
+	if !d.Record.AdmitMore(n, d.status.StoreRevision) {
 		d.noteRepeat()
-		return reachedIf(Unfilled(d.Status) == 0 && n.Healthy+countStarting(d.Status) >= n.Admitted), NoFailure
+		return reachedIf(Unfilled(d.status) == 0 && n.Healthy+countStarting(d.status) >= n.Admitted), NoFailure
 	}
-	isSmallest := st.Sizes[0] == wire.StageEach // a smaller stage would leave a service out
-	if isFirst && n.More == n.Consumers && !isSmallest {
-		d.note(NobodyHeldBack)
-	}
-	isCanary := n.Admitted == 0 || Unfilled(d.Status) > 0 || st.Sizes[max(st.Number, 1)-1] == wire.StageEach
-	if isCanary && Survivors(d.Status) == nil { // otherwise the stage's clock times each service by itself
-		d.canaries++
+	isCanary := n.Admitted == 0 || Unfilled(d.status) > 0 || st.Sizes[max(st.Number, 1)-1] == wire.StageEach
+	if isCanary && Survivors(d.status) == nil { // otherwise the stage's clock times each service by itself
+		d.repeatBake()
 	}
 	if n.More > 0 || d.Record.StoredPhase != wire.PhaseBaking {
 		d.unbaked = true
@@ -73,18 +62,18 @@ func (d *decision) assessStage() (finding, Failure) {
 
 func (d *decision) assessLastStage() (finding, Failure) {
 	d.noteRepeat()
-	n := d.Status.Counts
-	for _, service := range Survivors(d.Status) {
+	n := d.status.Counts
+	for _, service := range Survivors(d.status) {
 		if service.Ended { // it has worked with the change, and the clock decides whether that was long enough
 			n.Healthy++
 		}
 	}
 	switch {
-	case Unfilled(d.Status) > 0, n.Trying+n.Waiting > n.Untouched+countStarting(d.Status):
+	case Unfilled(d.status) > 0, n.Trying+n.Waiting > n.Untouched+countStarting(d.status):
 		return pending, NoFailure
-	case n.Healthy >= d.MinConsumers:
+	case n.Healthy >= d.settings.MinConsumers:
 		return reached, NoFailure
-	case n.Refused > 0 && d.Status.Blocked:
+	case n.Refused > 0 && d.status.Blocked:
 		return pending, Untested
 	}
 	return pending, NoFailure
@@ -92,31 +81,26 @@ func (d *decision) assessLastStage() (finding, Failure) {
 
 // noteRepeat makes the bake begin again if a consumer has ended, or got a successor.
 func (d *decision) noteRepeat() {
-	from := trialsOf(d.Status).BakeFrom
+	from := trialsOf(d.status).BakeFrom
 	if from <= d.bakeFrom {
 		return
 	}
-	if d.bakeFrom == 0 {
-		d.note(TrialRepeated)
-	}
 	d.bakeFrom = from
-	d.canaries++
+	d.repeatBake()
 	d.unbaked = true
+}
+
+// repeatBake is for a canary that must get a whole bake, also from the next leader.
+func (d *decision) repeatBake() {
+	d.canaries++
+	d.Record.DropBake()
 }
 
 // findFailure returns why the rollout can't continue.
 func (d *decision) findFailure() Failure {
-	s, r := d.Status, d.Status.Rollout
+	s := d.status
 	isBlamed := rollouts.CountBlamed(s.Counts) > 0
 	switch {
-	case r == nil || r.Token != d.Record.Token:
-		return LockLost
-	case r.EndedBy != "":
-		return Ended
-	case r.Phase == wire.PhaseSuperseded:
-		return Overwritten
-	case !d.isDriver(r):
-		return LockLost
 	case isBlamed && HasReportedFailure(s):
 		return Refused
 	case isBlamed:
@@ -131,14 +115,6 @@ func (d *decision) findFailure() Failure {
 		return Deserted
 	}
 	return StageFailed
-}
-
-// isDriver reports whether the store takes this run for alive. While a node continues a rollout, that stays stuck.
-func (d *decision) isDriver(r *wire.Rollout) bool {
-	if d.Node != "" {
-		return r.ContinuedBy == d.Node
-	}
-	return rollouts.IsUnderWay(r.Phase)
 }
 
 // HasReportedFailure reports whether a consumer says that it fails, and the rollout is to blame.

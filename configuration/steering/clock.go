@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/configuration/rollouts"
+	"github.com/fencekv/fencekv/configuration/rollouts/records"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -25,7 +26,6 @@ type stageClock struct {
 	successorWait    time.Duration // added to the timeout after an end that was not orderly
 
 	bakeBegan time.Time // zero until then
-	announced bool      // the user knows that the stage waits for a service
 }
 
 // at returns a copy of the clock, which may be nil, for a later time.
@@ -45,12 +45,8 @@ func (d *decision) assessSurvivors() finding {
 	if c == nil {
 		return reached
 	}
-	c.services, c.listedAt = Survivors(d.Status), d.Now
-	c.noteProgress(d.Status, d.canaries)
-	if late := c.findStopped(); late != nil && !c.announced {
-		c.announced = true
-		d.notes = append(d.notes, Note{Stopped, Stop{Name: late.Stopped}})
-	}
+	c.services, c.listedAt = Survivors(d.status), d.now
+	c.noteProgress(d.status, d.canaries)
 	return reachedIf(!slices.ContainsFunc(c.services, c.lacksProcess))
 }
 
@@ -132,6 +128,15 @@ func (c *stageClock) hasExpired() bool {
 		deadline = later(deadline, end.Add(c.timeout))
 	}
 	return c.now.After(deadline)
+}
+
+// FindStopped names a consumer whose stop holds the open stage up, or returns "". bakeBegan is zero before the bake.
+func FindStopped(s *wire.RolloutStatus, record *records.Record, bake time.Duration, bakeBegan, now time.Time) string {
+	c := &stageClock{bake: bake, sparesEnded: record.SparesEnded, services: Survivors(s), listedAt: now, bakeBegan: bakeBegan}
+	if late := c.findStopped(); late != nil {
+		return late.Stopped
+	}
+	return ""
 }
 
 // findStopped returns a service whose stops hold the stage up, or nil. The clock may be nil.

@@ -4,46 +4,29 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fencekv/fencekv/configuration/rollouts/records"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// fail returns the step that ends a rollout after a failure.
+// fail returns the step that ends a run after a failure.
 func (d *decision) fail(failure Failure) Step {
-	action := d.chooseEnd(failure)
-	if action == Undo || action == Abort {
-		d.beginUndo()
+	undoes := !failure.IsUntested()
+	if d.settings.Resumes {
+		undoes = d.hasBrokenService(failure)
 	}
-	return Step{Action: action, Failure: failure}
-}
-
-func (d *decision) chooseEnd(failure Failure) Action {
-	switch {
-	case d.Activity == Undoing:
-		return EndUndo
-	case failure == Ended, failure == Overwritten:
-		return Yield
-	case d.hasBrokenService(failure):
-		return Abort
-	case d.Resumes && !d.InheritsUndo:
-		return Leave
-	case failure.IsUntested():
-		return Hold
-	case d.Resumes:
-		return Abort
-	}
-	return Undo
+	return Step{Action: Fail, Verdict: records.Verdict{Failure: string(failure), Undoes: undoes}}
 }
 
 // noteExposed is called before consumers are admitted. It notes the services in which one that is held back works.
 // Those are known to work with the old values, so an abort can't take a cure away from them.
 func (d *decision) noteExposed() {
-	if !d.Resumes {
+	if !d.settings.Resumes {
 		return
 	}
 	if d.exposed == nil {
 		d.exposed = map[string]bool{}
 	}
-	for _, c := range d.Status.Consumers {
+	for _, c := range d.status.Consumers {
 		if d.worksWithoutChange(c) {
 			d.exposed[serviceOf(c)] = true
 		}
@@ -58,30 +41,36 @@ func (d *decision) worksWithoutChange(c wire.Consumer) bool {
 // hasBrokenService reports whether the change is to blame for a failure in a service that is known to work without it.
 func (d *decision) hasBrokenService(failure Failure) bool {
 	if failure == Flapped { // only a consumer that passes without the change can show that
-		return d.Resumes
+		return true
 	}
 	if failure != Refused && failure != Died {
 		return false
 	}
-	return slices.ContainsFunc(d.Status.Consumers, func(c wire.Consumer) bool {
+	return slices.ContainsFunc(d.status.Consumers, func(c wire.Consumer) bool {
 		if !fails(c) || c.Unrelated {
 			return false
 		}
-		return d.exposed[serviceOf(c)] || d.comparesHeldBack() && d.passesWithoutChange(serviceOf(c))
+		return d.exposed[serviceOf(c)] || d.passesWithoutChange(serviceOf(c))
+	})
+}
+
+// passesWithoutChange reports whether a consumer of a service is held back, and passes its health check.
+func (d *decision) passesWithoutChange(service string) bool {
+	return d.holdsBack() && slices.ContainsFunc(d.status.Consumers, func(c wire.Consumer) bool {
+		passes := c.HasCheck && !c.OnlyForks && c.Running == c.Revision
+		return serviceOf(c) == service && d.worksWithoutChange(c) && passes
 	})
 }
 
 // serviceOf names the service of a consumer, as far as a status shows it.
 func serviceOf(c wire.Consumer) string { return strings.Join(c.Prefixes, wire.LayerSeparator) }
 
-func (d *decision) beginUndo() {
-	d.Record.Undo("") // the caller has the words
-	d.Activity, d.wait, d.clock = Undoing, wait{}, nil
-}
-
-// awaitsUndo reports whether a consumer has yet to get the old values. Beside a failing canary, the others wait for its
+// AwaitsUndo reports whether a consumer has yet to try the old values. Beside a failing canary, the others wait for its
 // write for good, so only those count that still run the change.
-func awaitsUndo(s *wire.RolloutStatus) bool {
+func AwaitsUndo(s *wire.RolloutStatus) bool {
+	if s.Counts.Trying > 0 {
+		return true
+	}
 	if s.Rollout == nil || !slices.ContainsFunc(s.Canaries, func(c wire.Canary) bool { return c.Failing }) {
 		return s.Counts.Waiting > 0
 	}
@@ -89,14 +78,6 @@ func awaitsUndo(s *wire.RolloutStatus) bool {
 		runs := func(write uint64) bool { return c.Running >= write && !slices.Contains(c.RunningHeld, write) }
 		return c.State == wire.ConsumerWaiting && runs(s.Rollout.Revision) && c.Running < s.Rollout.Recorded
 	})
-}
-
-func (d *decision) afterUndoing() Step {
-	isExcused := d.isRevert && HasOnlySickMachines(d.Status)
-	if d.Status.State == wire.RolloutRefused && !isExcused {
-		return d.fail(Refused)
-	}
-	return Step{Action: EndUndo}
 }
 
 // HasOnlySickMachines reports whether nothing speaks against the stored keys, although consumers fail. Each of

@@ -19,16 +19,16 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the actual steps into the scenarios")
 
-// If this fails, a pipeline takes another step than before. The title of the scenario says what must hold.
+// If this fails, the leader takes another step than before. The title of the scenario says what must hold.
 //
 // A scenario has these lines:
 //
 //	== TITLE
 //	start SETTINGS   see run.start
-//	once STATUS      the pipeline reads this status once, see run.status
+//	once STATUS      the leader reads this status once, see run.status
 //	for 30s STATUS   it reads this status until the time has passed, or the rollout ends
-//	interrupt        its step fails
-//	> 1s admit       the expected steps, without repeats of watch and wait
+//	elect            another leader continues with the stored record
+//	> 1s admit       the expected steps, without those that only wait
 func TestScenarios(t *testing.T) {
 	paths, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(paths) == 0 {
@@ -64,17 +64,17 @@ const (
 
 var began = time.Unix(1e9, 0)
 
-// run plays the pipeline and the store.
+// run plays the leader and the store. The job confirms each stage at once.
 type run struct {
 	t   *testing.T
 	out strings.Builder
 
-	now     time.Time
-	state   State
-	step    Step
-	stored  records.Record
-	printed string // the last step
-	lives   []life
+	settings records.Settings
+	now      time.Time
+	state    State
+	step     Step
+	stored   records.Record
+	lives    []life
 }
 
 // life is that of a process which the scenario has named as the survivor.
@@ -97,13 +97,13 @@ func (r *run) follow(line string) {
 	case "start":
 		r.start(words[1:])
 	case "once":
-		r.poll(words[1:], false)
-	case "interrupt":
-		r.poll(nil, true)
+		r.poll(words[1:])
+	case "elect":
+		r.state, r.step = Start(r.settings, r.stored, r.now), Step{}
 	case "for":
 		end := r.now.Add(r.duration(words[1]))
-		for r.poll(words[2:], false); r.now.Before(end) && !r.step.IsEnd(); {
-			r.poll(words[2:], false)
+		for r.poll(words[2:]); r.now.Before(end) && r.step.Action < Finish; {
+			r.poll(words[2:])
 		}
 	default:
 		r.t.Fatalf("unknown line %q", line)
@@ -111,24 +111,18 @@ func (r *run) follow(line string) {
 }
 
 func (r *run) start(words []string) {
-	settings := Settings{Timeout: time.Minute, MinConsumers: 1}
+	settings := records.Settings{TimeoutMs: 60_000, MinConsumers: 1}
 	record := records.Record{StoredPhase: wire.PhaseRolling, Token: token, Revision: revision}
 	for _, word := range words {
 		switch name, value, _ := strings.Cut(word, "="); name {
 		case "stages":
 			record.Stages = &records.Stages{Stage: wire.Stage{Sizes: strings.Split(value, ","), Number: 1}}
 		case "bake":
-			settings.Bake = r.duration(value)
-		case "check":
-			settings.HasCheck = true
+			settings.BakeMs = r.duration(value).Milliseconds()
 		case "resumes":
 			settings.Resumes = true
-		case "unattended":
-			settings.Unattended = true
-		case "inherits":
-			settings.Resumes, settings.InheritsUndo = true, true
-		case "node":
-			settings.Unattended, settings.Node = true, "kv1"
+		case "bakes-cures":
+			settings.BakesCures = true
 		case "spares-ended":
 			record.SpareEnded()
 		case "target":
@@ -137,34 +131,31 @@ func (r *run) start(words []string) {
 			r.t.Fatalf("unknown setting %q", word)
 		}
 	}
-	r.now, r.stored, r.printed, r.lives = began, record, "", nil
-	r.state, r.step = Start(settings, record, r.now)
-	r.print()
+	r.settings, r.now, r.stored, r.lives = settings, began, record, nil
+	r.state, r.step = Start(settings, record, r.now), Step{}
 }
 
 // poll performs the current step, and asks for the next one. It also checks that Next is pure.
-func (r *run) poll(words []string, interrupted bool) {
-	if r.step.IsEnd() && r.state.Activity != Undoing {
+func (r *run) poll(words []string) {
+	if r.step.Action >= Finish {
 		r.t.Fatalf("the rollout has ended before the last line of:\n%s", &r.out)
 	}
-	facts := Facts{Interrupted: interrupted}
-	switch r.step.Action {
-	case Admit, Bake, Undo:
-		r.stored = r.state.Record
-	}
 	r.now = r.now.Add(r.step.Pause + readTime)
-	facts.Now, facts.Status = r.now, r.status(words)
+	status := r.status(words)
 
 	before := dump(r.state)
-	state, step := Next(r.state, facts)
+	state, step := Next(r.state, status, r.now)
 	if after := dump(r.state); after != before {
 		r.t.Fatalf("Next has changed its argument from\n%s to\n%s", before, after)
 	}
-	if again, _ := Next(r.state, facts); !reflect.DeepEqual(state, again) {
+	if again, _ := Next(r.state, status, r.now); !reflect.DeepEqual(state, again) {
 		r.t.Fatalf("Next has two results:\n%s\n%s", dump(state), dump(again))
 	}
 	r.state, r.step = state, step
 	r.print()
+	if step.Action == Store {
+		r.stored = state.Record
+	}
 }
 
 func dump(s State) string { return fmt.Sprintf("%+v %s %+v", s, s.Record.Encode(), s.clock) }
@@ -182,13 +173,11 @@ func (r *run) status(words []string) *wire.RolloutStatus {
 		"trying":  {&n.Trying, &p.Admitted, &p.Consumers},
 		"waiting": {&n.Waiting, &p.Consumers},
 		"lost":    {&n.Lost}, "unrelated": {&n.Refused, &n.Unrelated},
-		"more": {&p.More}, "vacant": {&p.Vacant}, "no-canary": {&p.NoCanary}, "unfilled": {&p.Trials.Unfilled},
+		"more": {&p.More}, "vacant": {&p.Vacant}, "unfilled": {&p.Trials.Unfilled},
 	}
 	for _, word := range words {
 		name, value, _ := strings.Cut(word, "=")
 		switch name {
-		case "no-answer":
-			return nil
 		case "refused":
 			n.Refused++
 			s.State = wire.RolloutRefused
@@ -208,14 +197,8 @@ func (r *run) status(words []string) *wire.RolloutStatus {
 			s.Untested = &wire.Untested{Case: wire.UntestedRelapse}
 		case "stage-fails":
 			p.Failure = "why"
-		case "stuck":
-			s.Rollout.Phase = wire.PhaseStuck
-		case "continued-by":
-			s.Rollout.Phase, s.Rollout.ContinuedBy = wire.PhaseStuck, value
 		case "only-sick":
 			p.HoldsOnlySick = true
-		case "aborted":
-			s.Rollout.Phase, s.Rollout.EndedBy = wire.PhaseRolledBack, "on-call"
 		case "bake-from":
 			p.Trials.BakeFrom = uint64(r.number(value))
 		case "survivor": // the only service has this process, or none
@@ -263,35 +246,28 @@ func consumerOf(service, state string) wire.Consumer {
 	return wire.Consumer{ConsumerReport: wire.ConsumerReport{Prefixes: []string{service}, State: state}}
 }
 
-var (
-	actionNames = map[Action]string{
-		Watch: "watch", Wait: "wait", Admit: "admit", Bake: "bake", Check: "check",
-		Undo: "undo", Abort: "abort", Finish: "finish", Hold: "hold", Leave: "leave", Yield: "yield", EndUndo: "end undo",
-	}
-	failureNames = map[Failure]string{
-		Interrupted: "interrupted", Ended: "ended", LockLost: "lock lost", Refused: "refused", Died: "died",
-		StageFailed: "stage failed", Deserted: "deserted", Untested: "untested", Stalled: "stalled", Blocked: "blocked",
-		Relapsed: "relapsed", Flapped: "flapped", ShortLived: "short-lived",
-	}
-	noteNames = map[NoteKind]string{
-		StageBegun: "stage begun", NoCanary: "no canary", NobodyHeldBack: "nobody held back", Healthy: "healthy",
-		BakeSkipped: "bake skipped", TrialRepeated: "trial repeated", Stopped: "stopped",
-		StagesSkipped: "stages skipped",
-	}
-)
-
+// print must come before the step has stored its record.
 func (r *run) print() {
-	text := actionNames[r.step.Action]
-	if r.step.Failure != NoFailure {
-		text += ": " + failureNames[r.step.Failure]
+	var text string
+	switch step, record := r.step, r.state.Record; {
+	case step.Action == Wait:
+		return
+	case step.Action == Ask:
+		text = "ask: " + string(step.Question)
+	case step.Action == Finish:
+		text = "finish"
+	case step.Verdict.Undoes:
+		text = "undo: " + step.Verdict.Failure
+	case step.Action == Fail:
+		text = "leave: " + step.Verdict.Failure
+	case record.Bake != nil && record.Bake != r.stored.Bake:
+		text = "bake"
+	case record.Stages.Number != r.stored.Stages.Number:
+		text = fmt.Sprint("open stage ", record.Stages.Number)
+	default:
+		text = "admit"
 	}
-	for _, note := range r.step.Notes {
-		text += " (" + noteNames[note.Kind] + ")"
-	}
-	isIdle := text == "watch" || text == "wait" && r.printed == text
-	if r.printed = text; !isIdle {
-		fmt.Fprintf(&r.out, "> %s %s\n", r.now.Sub(began).Truncate(time.Second), text)
-	}
+	fmt.Fprintf(&r.out, "> %s %s\n", r.now.Sub(began).Truncate(time.Second), text)
 }
 
 func (r *run) duration(text string) time.Duration {

@@ -8,14 +8,11 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-const checkInterval = 5 * time.Second
-
 // bake is one attempt to bake a stage.
 type bake struct {
 	end       time.Time
-	nextCheck time.Time
 	canaries  int  // as in State, when it began
-	isClosing bool // the next status is read after its end, and after its last check
+	isClosing bool // the next status is read after its end, and after the job's check
 
 	flapsSince time.Time // since when each status has had FlapsAlone; may be zero
 }
@@ -29,82 +26,72 @@ type passedStage struct {
 
 // beginStage begins the stage of the record.
 func (d *decision) beginStage() Step {
-	if d.Record.Stages == nil {
+	if d.Record.Stages == nil || d.holdsBack() {
 		return d.beginFilling()
 	}
-	d.note(StageBegun)
-	if d.HoldsBack() {
-		return d.beginFilling()
-	}
-	d.Activity, d.clock = Opening, nil
-	return Step{Action: Watch}
+	d.activity, d.clock = opening, nil
+	return Step{}
 }
 
 func (d *decision) beginFilling() Step {
-	d.Activity = Filling
+	d.activity = filling
 	if d.Record.Policy() == records.SurvivorTrial {
 		d.clock = &stageClock{
-			timeout: d.Timeout, bake: d.Bake, sparesEnded: d.Record.SparesEnded,
-			now: d.Now, advancedAt: d.Now, waiting: math.MaxInt64,
+			timeout: d.timeout(), bake: d.bakeTime(), sparesEnded: d.Record.SparesEnded,
+			now: d.now, advancedAt: d.now, waiting: math.MaxInt64,
 		}
 	}
-	return Step{Action: Watch}
+	return Step{}
 }
 
 func (d *decision) afterFilling() Step {
 	switch {
-	case d.Bake == 0 && !d.HasCheck:
-		d.note(Healthy)
-		return d.passStage()
-	case d.Bake == 0:
-		d.note(Healthy)
-		return d.startBake()
+	case d.Record.Bake != nil: // an earlier leader has begun it
+		d.beginBake(time.UnixMilli(d.Record.Bake.BeganMs))
+		return Step{}
 	case d.needsBake():
 		return d.startBake()
 	}
-	d.Activity = Checking
-	if d.HasCheck {
-		return Step{Action: Check}
+	d.activity = checking
+	if d.bakeTime() == 0 {
+		return Step{Action: Ask, Question: records.StageIsFilled}
 	}
-	return Step{Action: Watch}
+	return Step{Action: Ask, Question: records.StageIsIdle}
 }
 
 func (d *decision) afterChecking() Step {
 	if d.needsBake() { // a consumer has joined during the check
 		return d.startBake()
 	}
-	d.note(BakeSkipped)
 	return d.passStage()
 }
 
-// needsBake is false for a later stage that has admitted nobody new. A resumed pipeline can't know how long
-// its first stage has baked, so that one always bakes.
+// needsBake is false for a later stage that has admitted nobody new. A new run can't know whom the stage
+// before has admitted, so its first stage always bakes.
 func (d *decision) needsBake() bool {
 	before := d.passed
 	switch {
+	case d.bakeTime() == 0:
+		return false
 	case before == nil, d.unbaked:
 		return true
-	case d.HoldsBack():
+	case d.holdsBack():
 		return false
 	}
-	return before.hasHeldBack || d.Status.Counts.Healthy > before.healthy || newestSurvivor(d.Status) > before.newestSurvivor
+	return before.hasHeldBack || d.status.Counts.Healthy > before.healthy || newestSurvivor(d.status) > before.newestSurvivor
 }
 
 func (d *decision) startBake() Step {
-	d.Activity = Baking
-	if d.Bake == 0 { // there is only the check
-		d.beginBake()
-		return d.pollBake()
-	}
-	d.Record.BeginBake()
-	return Step{Action: Bake}
+	d.Record.BeginBake(records.Bake{BeganMs: d.now.UnixMilli(), From: d.bakeFrom})
+	d.beginBake(d.now)
+	return Step{Action: Store}
 }
 
-func (d *decision) beginBake() {
-	d.bake = bake{end: d.Now.Add(d.Bake), canaries: d.canaries}
-	d.unbaked = false
+func (d *decision) beginBake(began time.Time) {
+	d.activity, d.unbaked = baking, false
+	d.bake = bake{end: began.Add(d.bakeTime()), canaries: d.canaries}
 	if d.clock != nil {
-		d.clock.bakeBegan = d.Now
+		d.clock.bakeBegan = began
 	}
 }
 
@@ -130,10 +117,10 @@ const flappingGrace = 15 * time.Second
 
 func (d *decision) noteFlapping() {
 	switch {
-	case !d.Status.FlapsAlone:
+	case !d.status.FlapsAlone:
 		d.bake.flapsSince = time.Time{}
 	case d.bake.flapsSince.IsZero():
-		d.bake.flapsSince = d.Now
+		d.bake.flapsSince = d.now
 	}
 }
 
@@ -142,28 +129,40 @@ func (d *decision) endBake() Step {
 	switch since := d.bake.flapsSince; {
 	case since.IsZero():
 		return d.passStage()
-	case d.Now.Sub(since) < flappingGrace:
-		return Step{Action: Watch, Pause: pollInterval}
+	case d.now.Sub(since) < flappingGrace:
+		return Step{Pause: pollInterval}
 	}
 	return d.fail(Flapped)
 }
 
 func (d *decision) pollBake() Step {
-	left := max(0, d.bake.end.Sub(d.Now))
-	d.bake.isClosing = left == 0
-	// A node stops at its first check. Until the bake is over, it can still undo the change.
-	isRepeatDue := d.Node == "" && !d.Now.Before(d.bake.nextCheck)
-	isCheckDue := d.bake.isClosing || isRepeatDue
-	if d.HasCheck && isCheckDue {
-		return Step{Action: Check}
+	left := d.bake.end.Sub(d.now)
+	d.bake.isClosing = left <= 0 && d.clock.isBaked()
+	if d.bake.isClosing {
+		return Step{Action: Ask, Question: records.StageIsBaked}
 	}
-	return Step{Action: Watch, Pause: min(pollInterval, left)}
+	return Step{Pause: min(pollInterval, max(left, time.Millisecond))}
+}
+
+// mayEndStages reports whether the stages only keep sick consumers from their cure.
+func (d *decision) mayEndStages() bool {
+	return !d.settings.BakesCures && d.holdsBack() && d.status.Stages.HoldsOnlySick
+}
+
+// endStages opens the last stage, after the check. That stage bakes in full.
+func (d *decision) endStages() Step {
+	if d.last.Question != records.StagesHurt {
+		return Step{Action: Ask, Question: records.StagesHurt}
+	}
+	d.passed = nil
+	d.Record.OpenLastStage(d.status.Stages, d.status.StoreRevision)
+	return d.beginStage()
 }
 
 // passStage opens the next stage, or finishes the rollout.
 func (d *decision) passStage() Step {
-	s := d.Status
-	if !d.HoldsBack() {
+	s := d.status
+	if !d.holdsBack() {
 		d.Record.Finish()
 		return Step{Action: Finish}
 	}

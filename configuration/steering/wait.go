@@ -22,15 +22,13 @@ type wait struct {
 func (d *decision) keepWaiting(action Action) Step {
 	w := &d.wait
 	if w.advancedAt.IsZero() {
-		w.advancedAt, w.pause = d.Now, pollInterval/20
+		w.advancedAt, w.pause = d.now, pollInterval/20
 	}
-	if s := d.Status; s != nil {
-		if s.Counts.Healthy > w.healthy || d.trialBegan() > w.trial {
-			w.healthy, w.trial, w.advancedAt = s.Counts.Healthy, d.trialBegan(), d.Now
-		}
-		if Unfilled(s) > 0 {
-			w.successorWait = rollouts.SuccessorWait
-		}
+	if healthy := d.status.Counts.Healthy; healthy > w.healthy || d.trialBegan() > w.trial {
+		w.healthy, w.trial, w.advancedAt = healthy, d.trialBegan(), d.now
+	}
+	if Unfilled(d.status) > 0 {
+		w.successorWait = rollouts.SuccessorWait
 	}
 	if d.hasExpired() {
 		return d.timeOut()
@@ -42,10 +40,10 @@ func (d *decision) keepWaiting(action Action) Step {
 
 // trialBegan returns a revision that rises with each end, replacement and successor. It is 0 without successors.
 func (d *decision) trialBegan() uint64 {
-	if !d.Record.Policy().HasSuccessors() || d.Status.Rollout == nil {
+	if !d.Record.Policy().HasSuccessors() {
 		return 0
 	}
-	return max(d.bakeFrom, d.Status.Rollout.Recorded)
+	return max(d.bakeFrom, d.status.Rollout.Recorded)
 }
 
 // hasExpired lets the clock of the stage decide, if there is one.
@@ -53,16 +51,16 @@ func (d *decision) hasExpired() bool {
 	if d.clock != nil {
 		return d.clock.hasExpired()
 	}
-	return d.Now.Sub(d.wait.advancedAt) > d.Timeout+d.wait.successorWait
+	return d.now.Sub(d.wait.advancedAt) > d.timeout()+d.wait.successorWait
 }
 
 func (d *decision) timeOut() Step {
 	if late := d.clock.findStopped(); late != nil {
 		step := d.fail(ShortLived)
-		step.Stop = Stop{Name: late.Stopped}
+		step.Verdict.Stopped = late.Stopped
 		return step
 	}
-	if d.Status != nil && d.Status.Blocked {
+	if d.status.Blocked {
 		return d.fail(Blocked)
 	}
 	return d.fail(Stalled)

@@ -12,6 +12,32 @@ import (
 // MaxFailure limits the text of a failure in a record, in characters.
 const MaxFailure = 1000
 
+// Describe says what a status shows about the failure. That may be over, if the status is newer than the verdict.
+func (f Failure) Describe(s *wire.RolloutStatus) string {
+	var text string
+	switch f {
+	case Refused, Died:
+		text = DescribeRefusals(s)
+	case Flapped:
+		text = describeFlapping(s.Flapping)
+	case StageFailed, Deserted:
+		text = s.Stages.Failure
+	}
+	return cmp.Or(text, f.Reason())
+}
+
+// HideReasons passes all that consumers have said in a status through hide.
+func HideReasons(s *wire.RolloutStatus, hide func(string) string) {
+	for i, c := range s.Consumers {
+		if c.Reason != "" {
+			s.Consumers[i].Reason = hide(c.Reason)
+		}
+	}
+	if f := s.Flapping; f != nil {
+		f.CheckFailure = hide(f.CheckFailure)
+	}
+}
+
 // DescribeRefusals says which consumers don't work with the keys, and why, one on each line.
 func DescribeRefusals(s *wire.RolloutStatus) string {
 	var lines []string
@@ -52,8 +78,10 @@ func DescribeFailedWrite(s *wire.RolloutStatus) string {
 	return ""
 }
 
-// DescribeFlapping is for the failure Flapped.
-func DescribeFlapping(f *wire.Flapping) string {
+func describeFlapping(f *wire.Flapping) string {
+	if f == nil {
+		return ""
+	}
 	text := f.Name + " has failed three health checks with the change, and no consumer without it has"
 	if f.CheckFailure == "" {
 		return text
@@ -67,4 +95,23 @@ func ReasonOf(c *wire.Consumer) string {
 		return cmp.Or(c.Reason, "fails its health check")
 	}
 	return c.Reason
+}
+
+var reasons = map[Failure]string{
+	Interrupted: "its pipeline was stopped, or its check has failed",
+	Refused:     "a consumer has failed with the change",
+	Died:        "a consumer has failed with the change",
+	Flapped:     "a consumer has failed some health checks with the change",
+	StageFailed: "a stage can't succeed",
+	Deserted:    "the consumers that had the change have stopped",
+	ShortLived:  "no process of a service has stayed up for the bake",
+}
+
+// Reason returns a fixed sentence for the history of the keys. It quotes no consumer, because all who read the keys
+// see it.
+func (f Failure) Reason() string {
+	if reason, ok := reasons[f]; ok {
+		return reason
+	}
+	return "the consumers have made no progress within the timeout"
 }

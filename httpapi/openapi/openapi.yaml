@@ -1396,7 +1396,8 @@ paths:
       x-traits: [Audited]
       x-values: false
       description: >-
-        Needs the same rights as an abort. A running pipeline stops watching, and succeeds.
+        Needs the same rights as an abort, but a stuck rollout needs no right to write its keys. A running pipeline stops
+        watching, and succeeds.
       parameters:
         - $ref: '#/components/parameters/Resource'
         - $ref: '#/components/parameters/IdempotencyKey'
@@ -4171,6 +4172,7 @@ components:
         obstacle: {type: string, description: Why a rollout in stages can't begin.}
         failure: {type: string, description: Why the open stage can't succeed.}
         retained: {type: boolean, description: "The prefix has a retention, so the store keeps its previous values."}
+        leaderSteers: {type: boolean, description: "False if the leader runs release 0.12.0, which leaves each rollout to its pipeline."}
         consumers: {type: integer, format: int64, description: To which the change may make a difference.}
         admitted: {type: integer, format: int64, description: Of those.}
         healthy: {type: integer, format: int64, description: Of those that are admitted.}

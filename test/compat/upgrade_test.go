@@ -31,6 +31,7 @@ func TestUpgrade(t *testing.T) {
 	u.load.addLeaseKeys()
 	fleet := u.startFleet()
 	checkRegistered := fleet.register(u.old)
+	fleet.checkNeedsUpgrade()
 	rollout := fleet.startRollout(u.old, "2")
 	checkAll := func() {
 		u.load.check(u.Nodes)

@@ -6,7 +6,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// Finish is the pipeline's own end of a rollout that has succeeded.
+// Finish ends a rollout that has succeeded.
 func (r *Record) Finish() {
 	r.end(wire.PhaseDone)
 	r.Passed = nil
@@ -45,10 +45,10 @@ func (r *Record) Abort(by Ender, reason string) {
 
 func (r *Record) sign(by Ender) { r.EndedBy, r.Author, r.Person = by.Name, by.Author, by.Person }
 
-// AcceptUnderLock keeps the change of a stuck rollout. Its caller has the lock, so no pipeline is left to yield.
-func (r *Record) AcceptUnderLock() { r.end(wire.PhaseDone) }
-
-func (r *Record) end(phase string) { r.StoredPhase, r.Unattended, r.Left = phase, nil, "" }
+func (r *Record) end(phase string) {
+	r.StoredPhase, r.Left, r.Question = phase, "", ""
+	r.Steered, r.Unattended, r.Bake, r.Verdict = nil, nil, nil, nil
+}
 
 // Padded returns a copy that is as large as the record gets with a failure of some length. It is for dry runs.
 func (r *Record) Padded(failure int) Record {

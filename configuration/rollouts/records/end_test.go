@@ -22,9 +22,8 @@ func TestEnds(t *testing.T) {
 		end  func(*Record)
 		want string
 	}{
-		"finish":     {(*Record).Finish, `{"phase":"done",` + begin + switches + stages},
-		"accept":     {func(r *Record) { r.Accept(ann) }, `{"phase":"done",` + begin + signed + switches + passed + stages},
-		"under lock": {(*Record).AcceptUnderLock, `{"phase":"done",` + begin + switches + passed + stages},
+		"finish": {(*Record).Finish, `{"phase":"done",` + begin + switches + stages},
+		"accept": {func(r *Record) { r.Accept(ann) }, `{"phase":"done",` + begin + signed + switches + passed + stages},
 		"abort": {
 			func(r *Record) { r.Abort(ann, "slow") },
 			`{"phase":"rolled-back",` + begin + `"failure":"slow",` + signed + switches + passed + stages,

@@ -1,7 +1,7 @@
 // Package records has the record that the store keeps about the latest rollout of a prefix, and each way in which it
 // can change. Others read its fields, and change them only through its methods.
 //
-//	Begin → rolling ⇄ baking → done         by Finish, Accept or AcceptUnderLock
+//	Begin → rolling ⇄ baking → done         by Finish or Accept
 //	                         → rolled-back  by Undo or Abort
 //
 // Nothing here depends on the rest of the store. Package rollouts derives what does, such as the phase stuck.
@@ -56,7 +56,11 @@ type Record struct {
 	// Stages does so anyway. Without either, a later write ends a stuck rollout, and must not bring it back to life.
 	AllowsWrites bool `json:"allowsWrites,omitempty"`
 
-	// Releases before 0.11.0 ignore these, see unattended.go.
+	// See steering.go for the other fields. A leader of 0.12.0 knows only the last three.
+	Steered     *Settings `json:"steered,omitempty"`
+	Bake        *Bake     `json:"bake,omitempty"`
+	Question    Question  `json:"question,omitempty"`
+	Verdict     *Verdict  `json:"verdict,omitempty"`
 	Unattended  *Settings `json:"unattended,omitempty"`
 	Left        string    `json:"left,omitempty"`
 	EndedByNode bool      `json:"endedByNode,omitempty"`
@@ -114,11 +118,8 @@ func (r *Record) InheritReason(reason string) { r.Reason = reason }
 // Stored notes the revision of the record's value. That is also the revision of the change, unless it names one.
 func (r *Record) Stored(revision uint64) { r.Revision = cmp.Or(r.Revision, revision) }
 
-// BeginBake shows that the consumers of the open stage work.
-func (r *Record) BeginBake() { r.StoredPhase = wire.PhaseBaking }
-
 // SpareEnded sets SparesEnded.
 func (r *Record) SpareEnded() { r.SparesEnded = true }
 
-// StopUntested notes that the pipeline stops without an undo. why is a wire.Untested.Case.
-func (r *Record) StopUntested(why string) { r.Untested, r.Unattended = why, nil }
+// StopUntested notes why the rollout stops without an undo. why is a wire.Untested.Case.
+func (r *Record) StopUntested(why string) { r.Untested = why }

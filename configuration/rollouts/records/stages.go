@@ -104,7 +104,7 @@ func (r *Record) AdmitMore(p *wire.StageProgress, revision uint64) bool {
 // OpenNextStage ends the stage that has passed with the progress at a revision.
 func (r *Record) OpenNextStage(p *wire.StageProgress, revision uint64) {
 	st := r.Stages
-	r.StoredPhase = wire.PhaseRolling
+	r.StoredPhase, r.Bake = wire.PhaseRolling, nil
 	st.Number++
 	st.Chosen, st.Places = revision, p.Admitted+p.Unaffected
 	if r.Policy().HasSuccessors() { // they may still get successors

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"time"
 
 	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/configuration/rollouts"
@@ -40,10 +39,6 @@ func (h *Handlers) endRollout(w http.ResponseWriter, c *call.Call, abort bool) e
 		return PlanAbort(state, e.prefix, r)
 	}
 	state, _, err := h.States.Read(w, c)
-	if err == nil && e.mayMeetLeader(state) {
-		e.displaceLeader(c.Context())
-		state, _, err = h.States.Read(w, c)
-	}
 	if err != nil {
 		return err
 	}
@@ -99,29 +94,6 @@ func (e *ending) run(ctx context.Context, state *fsm.State) (d fsm.Decision, err
 	return d, nil
 }
 
-// mayMeetLeader reports whether the request would end a rollout whose record the leader may write at any moment.
-func (e *ending) mayMeetLeader(state *fsm.State) bool {
-	r := rollouts.Read(state, e.prefix)
-	if r == nil || r.Unattended == nil || e.own != 0 || rollouts.HeldLock(state, e.prefix, e.token) != "" {
-		return false
-	}
-	return cmp.Or(e.checkRights(state, ""), e.checkRollout(state, r)) == nil
-}
-
-// displaceLeader takes the lock of the prefix for a moment, so that the leader gives way. It waits for a write that
-// the leader has begun. Any other failure repeats in the next step, which reports it.
-func (e *ending) displaceLeader(ctx context.Context) {
-	const wait, pause = 3 * time.Second, 20 * time.Millisecond
-	nothing := func(context.Context, uint64) (fsm.Decision, error) { return fsm.Decision{}, nil }
-	for began := time.Now(); ctx.Err() == nil && time.Since(began) < wait; time.Sleep(pause) {
-		d, _ := e.actor.WithLock(ctx, e.briefLock(), nothing)
-		isLeaders := d.Holder == rollouts.NodeHolder || d.Holder == rollouts.AbortHolder
-		if d.Code != fsm.LockHeld || !isLeaders {
-			return
-		}
-	}
-}
-
 func (e *ending) readRequest(w http.ResponseWriter, c *call.Call) (err error) {
 	var requestErr error
 	e.prefix, err = c.Prefix()
@@ -154,7 +126,9 @@ func (e *ending) checkRights(state *fsm.State, lock string) error {
 	}
 	who := e.actor.Who
 	mayLock := e.own != 0 || state.Allows(who, right, resource)
-	if state.Allows(who, fsm.RightWrite, e.prefix) && mayLock && state.Allows(who, fsm.RightWrite, rollouts.RecordKey(e.prefix)) {
+	acceptsStuck := !e.abort && lock == "" // that writes no key of the tree, and uses nobody else's token
+	mayWrite := acceptsStuck || state.Allows(who, fsm.RightWrite, e.prefix)
+	if mayWrite && mayLock && state.Allows(who, fsm.RightWrite, rollouts.RecordKey(e.prefix)) {
 		return nil
 	}
 	detail := fmt.Sprintf("this needs the rights read,write,lock,admin,rollout on %q. Ask an administrator for them", resource)

@@ -12,6 +12,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
+	"github.com/fencekv/fencekv/httpapi/internal/releases"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -39,6 +40,10 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 	status := q.Status(state)
 	canaries.AddToStatus(state, status, q.Now, q.MayRead)
 	rollouts.AdviseReleased(status.Causes, status.Canaries)
+	if stages {
+		leader, _ := h.Watches.Node.Leader()
+		status.Stages.LeaderSteers = releases.AreKept(state, leader)
+	}
 	list := call.JsonList{Call: c}
 	for _, consumer := range status.Consumers {
 		if err := list.Add(consumer); err != nil {

@@ -252,16 +252,16 @@ var bugs = []bug{
 	},
 	{
 		what: "unattended: a quick retry fails, and leaves the bad value in the store",
-		file: "cmd/fencekv/internal/rollout/pipeline.go", old: "InheritsUndo: s.inherits", new: "InheritsUndo: false",
+		file: "cmd/fencekv/internal/rollout/pipeline.go", old: "return len(s.changes) == 0 && !s.inherits", new: "return len(s.changes) == 0",
 	},
 	{
 		what: "unattended: a node stores the phase stuck, which releases all instances",
-		file: "httpapi/internal/unattended/run.go", old: "if err := r.store(ctx, &r.live.Record); err != nil {",
-		new: "r.live.StoredPhase = r.live.Phase\n\tif err := r.store(ctx, &r.live.Record); err != nil {",
+		file: "httpapi/internal/driver/run.go", old: "err = r.store(ctx, state.Record)\n",
+		new: "state.Record.StoredPhase = r.live.Phase\nerr = r.store(ctx, state.Record)\n",
 	},
 	{
-		what: "unattended: a node takes the phase stuck for a lost lock, and never gets to the end",
-		file: "configuration/steering/assess.go", old: "return r.ContinuedBy == d.Node", new: "return rollouts.IsUnderWay(r.Phase)",
+		what: "unattended: a node takes a stuck rollout for one whose job lives, and leaves its undo to that",
+		file: "httpapi/internal/driver/run.go", old: "return r.live.Phase == wire.PhaseStuck", new: "return false",
 	},
 	{
 		what: "unattended: the stages end early for instances that work without the change",

@@ -169,10 +169,14 @@ The next write has a canary again.`,
 				return fmt.Errorf("%w%s", err, trees.AdviseAccepting(c, s.Canaries))
 			}
 			if trees.IsUnderWay(s.Rollout) {
-				return acceptRunning(cmd.Context(), a, c, &s)
+				return accept(cmd.Context(), a, c, &s, 0)
 			}
-			return a.WithToken(cmd.Context(), c, prefix, acceptWait, "", func(ctx context.Context, _ uint64) error {
-				return acceptStuck(ctx, a, c, prefix, revision)
+			return a.WithToken(cmd.Context(), c, prefix, acceptWait, "", func(ctx context.Context, token uint64) error {
+				s, err := rolloutToAccept(ctx, c, prefix, revision) // the previous holder may have ended it
+				if err != nil {
+					return err
+				}
+				return accept(ctx, a, c, &s, token)
 			})
 		},
 	}
@@ -180,20 +184,15 @@ The next write has a canary again.`,
 	return cmd
 }
 
-func acceptRunning(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.RolloutStatus) error {
+// accept ends the rollout of a status. own is the token of the caller's lock, or 0.
+func accept(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.RolloutStatus, own uint64) error {
 	r := s.Rollout
 	_, err := cli.Call(ctx, c, func(ctx context.Context) (*client.Committed, error) {
-		return c.AcceptRollout(ctx, r.Prefix, wire.EndRollout{Token: r.Token, Holder: cli.DefaultHolder(a)})
+		return c.AcceptRollout(ctx, r.Prefix, wire.EndRollout{Token: r.Token, Holder: cli.DefaultHolder(a), CallerToken: own})
 	})
 	if err != nil {
 		return err
 	}
-	return showAccepted(a, s)
-}
-
-// showAccepted gets the status from before the rollout was accepted.
-func showAccepted(a *cli.App, s *wire.RolloutStatus) error {
-	r := s.Rollout
 	if trees.HasFailedInStages(s) {
 		cli.Notef(a, "warning: all consumers now get a change with which %s failed\nTo undo it: %s\n",
 			countFailed(s), a.Flags.Advise("fencekv rollback %s --only %d", r.Prefix, r.Revision))
@@ -222,26 +221,4 @@ func rolloutToAccept(ctx context.Context, c *cli.Caller, prefix string, revision
 			prefix, trees.EndCommand(c, "accept", prefix, r.Revision), term.Printable(describeCanary(s.Canaries[0])))
 	}
 	return s, checkEnding(ctx, c, &s, "accept", revision)
-}
-
-// acceptStuck marks a stuck rollout as done. The caller has the lock of the prefix. Unlike the route, this
-// needs no right to write the tree.
-func acceptStuck(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, revision uint64) error {
-	record, recorded, err := readRecord(ctx, c, prefix)
-	if err != nil {
-		return cli.AsRefusal(err)
-	}
-	s, err := rolloutToAccept(ctx, c, prefix, revision) // after the read, so that the condition covers it
-	if err != nil {
-		return err
-	}
-	if s.State != wire.RolloutStuck {
-		return fmt.Errorf("%s has no stuck rollout\nNothing was changed", prefix)
-	}
-	record.AcceptUnderLock()
-	_, err = c.Put(ctx, rollouts.RecordKey(prefix), record.Encode(), client.If(client.AtRevision(recorded)), client.ContentType(wire.TypeJSON), client.Reason("accepted"))
-	if err != nil {
-		return err
-	}
-	return showAccepted(a, &s)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/configuration/rollouts/records"
 	"github.com/fencekv/fencekv/configuration/steering"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -24,8 +25,9 @@ const (
 // narrator says what a pipeline does, and why. It decides nothing, and reads from the store only for its messages.
 type narrator struct {
 	*setup
-	state  steering.State      // of the latest turn
-	latest *wire.RolloutStatus // the last one that was read
+	record *records.Record     // of the pipeline
+	task   string              // what the run waits for, unless that follows from the record
+	last   *wire.RolloutStatus // with which the job has confirmed a stage
 
 	label    atomic.Pointer[func() string] // of the progress line, which another goroutine draws
 	logged   string                        // the last label in a log, which has no progress line
@@ -35,6 +37,13 @@ type narrator struct {
 
 	// What the user has been told:
 	unseen           unseenWarnings
+	stage            int64     // the last one that has begun
+	bakeBeganMs      int64     // as in the record
+	bakeBegan        time.Time // by the clock of this machine; zero before the bake of this stage
+	admitted         uint64    // records.Stages.Chosen
+	successors       int
+	toldOfStop       bool // in this stage
+	toldOfRepeat     bool
 	toldOfChecks     bool // which services have health checks
 	toldOfNoCanary   bool
 	toldOfFlapping   bool
@@ -42,42 +51,69 @@ type narrator struct {
 }
 
 // begin is called once the store has the record.
-func (n *narrator) begin(ctx context.Context, first steering.State, before *wire.RolloutStatus) {
-	n.state, n.latest = first, before
+func (n *narrator) begin(ctx context.Context, record *records.Record, before *wire.RolloutStatus) {
+	n.record = record
 	n.warnOfUnseen(before)
 	n.noteConsumers(ctx)
+	n.warnOfObstacles(ctx)
+	n.announceStage()
+}
+
+func (n *narrator) announceStage() {
+	if st := n.record.Stages; st != nil && st.Number != n.stage {
+		n.stage, n.bakeBegan, n.toldOfStop = st.Number, time.Time{}, false
+		fmt.Fprintln(n.app.Stderr, describeStage(&st.Stage))
+	}
 }
 
 // showProgress shows the progress line until done is called.
 func (n *narrator) showProgress() (done func()) {
 	n.setLabel("")
+	n.loggedAt = time.Now()
 	return n.app.Progress.ShowFunc(func() string { return (*n.label.Load())() })
 }
 
 func (n *narrator) setLabel(text string) { n.label.Store(new(func() string { return text })) }
 
-// tell is called for each turn, before its step is performed.
-func (n *narrator) tell(ctx context.Context, t turn) {
-	n.state, n.latest = t.state, cmp.Or(t.status, n.latest)
-	for _, note := range t.step.Notes {
-		n.tellNote(ctx, note, t.status)
+// tell is called for each status of a rollout that is under way, together with the record of that moment.
+func (n *narrator) tell(ctx context.Context, s *wire.RolloutStatus) {
+	n.announceStage()
+	n.tellOfAdmissions(ctx, s)
+	n.tellOfEnds(ctx, s)
+	n.warnOfFlapping(s.Flapping)
+	if b := n.record.Bake; b != nil && b.BeganMs != n.bakeBeganMs {
+		n.bakeBeganMs, n.bakeBegan = b.BeganMs, time.Now()
+		fmt.Fprintf(n.app.Stderr, "%s, baking for %s\n", n.describeForScreen(s), n.bake)
+		n.describeAudience(ctx, s)
 	}
-	if t.status != nil && t.step.Failure == steering.NoFailure {
-		n.warnOfFlapping(t.status.Flapping)
-		n.noteCorrection(t)
-	}
-	if t.step.Action == steering.Admit && steering.Unfilled(t.status) > 0 { // a successor may be new, and may stop
-		n.noteConsumers(ctx)
-	}
-	if t.step.Awaits() {
-		n.showWait(t.status)
+	if !n.isBaking(s) && n.record.Question == "" {
+		n.showWait(s)
 		return
 	}
-	n.logged, n.loggedAt = "", time.Now().Add(t.step.Pause)
-	if t.state.Activity == steering.Baking && t.step.Action != steering.Bake {
-		n.showBake()
-	} else {
-		n.setLabel(n.nameTask())
+	n.logged, n.loggedAt = "", time.Now()
+	if n.record.Bake == nil {
+		n.setLabel("checking")
+		return
+	}
+	n.noteCorrection(s)
+	n.showBake()
+}
+
+// isBaking reports whether the open stage bakes, and waits for no consumer.
+func (n *narrator) isBaking(s *wire.RolloutStatus) bool {
+	return n.record.Bake != nil && s.Counts.Trying == 0 && steering.Unfilled(s) == 0
+}
+
+// tellOfEnd is called when the open stage has passed its check.
+func (n *narrator) tellOfEnd(ctx context.Context, s *wire.RolloutStatus) {
+	n.last = s
+	switch n.record.Question {
+	case records.StageIsFilled:
+		n.describeAudience(ctx, s)
+	case records.StageIsIdle:
+		fmt.Fprintf(n.app.Stderr, "%s. This stage adds no instance, so it needs no bake\n", n.describeForScreen(s))
+	case records.StagesHurt:
+		fmt.Fprintln(n.app.Stderr, "the change has cured its canaries, and all other instances stay sick without it, so they get it now")
 	}
 }
 
@@ -95,60 +131,67 @@ func (n *narrator) showWait(s *wire.RolloutStatus) {
 }
 
 func (n *narrator) showBake() {
-	task, end := "baking", n.state.BakeEnd()
-	if st := n.state.Record.Stages; st != nil {
+	task, end := "baking", n.bakeBegan.Add(n.bake)
+	if st := n.record.Stages; st != nil {
 		task = fmt.Sprintf("baking stage %d of %d", st.Number, len(st.Sizes)+1)
 	}
 	n.label.Store(new(func() string { return fmt.Sprintf("%s: %s left", task, max(0, time.Until(end)).Round(time.Second)) }))
 }
 
-var taskNames = map[steering.Activity]string{
-	steering.Filling: "rolling out", steering.Checking: "checking", steering.Baking: "baking",
-	steering.Opening: "opening the last stage", steering.Undoing: "rolling back",
-}
-
 func (n *narrator) nameTask() string {
-	if n.state.Activity == steering.Filling && n.state.HoldsBack() {
-		return trees.DescribeStage(&n.state.Record.Stages.Stage)
+	switch {
+	case n.task != "":
+		return n.task
+	case n.record.StoredPhase == wire.PhaseBaking:
+		return "baking"
+	case n.record.HasStagesLeft():
+		return trees.DescribeStage(&n.record.Stages.Stage)
 	}
-	return taskNames[n.state.Activity]
+	return "rolling out"
 }
 
-func (n *narrator) tellNote(ctx context.Context, note steering.Note, s *wire.RolloutStatus) {
-	switch note.Kind {
-	case steering.StageBegun:
-		fmt.Fprintln(n.app.Stderr, describeStage(&n.state.Record.Stages.Stage))
-	case steering.NoCanary:
+// tellOfAdmissions warns of a stage that protects less than it seems to.
+func (n *narrator) tellOfAdmissions(ctx context.Context, s *wire.RolloutStatus) {
+	st := n.record.Stages
+	if st == nil {
+		return
+	}
+	if len(st.Successors) != n.successors { // a successor may be new, and may stop
+		n.successors = len(st.Successors)
+		n.noteConsumers(ctx)
+	}
+	if !n.record.HasStagesLeft() {
+		return
+	}
+	if s.Stages.NoCanary > 0 && !slices.Contains(st.Sizes, wire.StageEach) && !n.toldOfNoCanary {
 		n.warnOfNoCanary(s.Stages)
-	case steering.NobodyHeldBack:
+	}
+	isFirst := n.admitted == 0 && st.Chosen != 0 && len(n.changes) > 0
+	isSmallest := st.Sizes[0] == wire.StageEach // a smaller stage would leave a service out
+	if isFirst && st.Places >= s.Stages.Consumers && !isSmallest {
 		cli.Notef(n.app, "warning: the first stage admits all consumers of the change, so none is held back\n")
-	case steering.Healthy:
-		n.describeAudience(ctx, s)
-	case steering.BakeSkipped:
-		fmt.Fprintf(n.app.Stderr, "%s. This stage adds no instance, so it needs no bake\n", n.describeForScreen(s))
-	case steering.StagesSkipped:
-		fmt.Fprintln(n.app.Stderr, "the change has cured its canaries, and all other instances stay sick without it, so they get it now")
-	case steering.TrialRepeated:
-		n.announceRepeat(ctx, s.Stages.Trials)
-	case steering.Stopped:
-		cli.Notef(n.app, "%s has stopped, so the stage waits until its service has been healthy for %s\n", term.Printable(note.Stop.Name), n.bake)
+	}
+	n.admitted = st.Chosen
+}
+
+// tellOfEnds says why a stage takes longer after a process has ended.
+func (n *narrator) tellOfEnds(ctx context.Context, s *wire.RolloutStatus) {
+	if t := s.Stages.Trials; t != nil && t.BakeFrom != 0 && !n.toldOfRepeat {
+		n.toldOfRepeat = true
+		n.announceRepeat(ctx, t)
+	}
+	if name := steering.FindStopped(s, n.record, n.bake, n.bakeBegan, time.Now()); name != "" && !n.toldOfStop {
+		n.toldOfStop = true
+		cli.Notef(n.app, "%s has stopped, so the stage waits until its service has been healthy for %s\n", term.Printable(name), n.bake)
 	}
 }
 
 func (n *narrator) warnOfNoCanary(p *wire.StageProgress) {
-	if n.toldOfNoCanary {
-		return
-	}
 	n.toldOfNoCanary = true
-	sizes := term.Printable(strings.Join(n.state.Record.Stages.Sizes, ", "))
+	sizes := term.Printable(strings.Join(n.record.Stages.Sizes, ", "))
 	advice := n.advise("To give every service one", "stages", "[each, "+sizes+"]")
 	cli.Notef(n.app, "warning: this stage has no canary for %s, such as that of %s%s\n",
 		term.CountOf(int(p.NoCanary), "service"), term.Printable(p.NoCanaryFor), advice)
-}
-
-func (n *narrator) announceBake(ctx context.Context, s *wire.RolloutStatus) {
-	fmt.Fprintf(n.app.Stderr, "%s, baking for %s\n", n.describeForScreen(s), n.bake)
-	n.describeAudience(ctx, s)
 }
 
 // announceRepeat says who has ended. Nodes name a consumer only until it is replaced.

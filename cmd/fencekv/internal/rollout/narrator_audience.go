@@ -9,7 +9,6 @@ import (
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -28,16 +27,6 @@ func audienceOf(s *wire.RolloutStatus) *wire.Audience {
 		return nil
 	}
 	return s.Stages.Audience
-}
-
-// readDetails returns what the nodes know about the trial. If that fails, it returns no details, because only
-// messages depend on them.
-func (n *narrator) readDetails(ctx context.Context) *wire.StageProgress {
-	s, err := trees.ReadRollout(ctx, n.client, n.prefix, 1, withStages)
-	if err != nil || s.Stages == nil {
-		return &wire.StageProgress{}
-	}
-	return s.Stages
 }
 
 func (n *narrator) atTerminal() bool { return n.app.ScreenOf(n.app.Stderr).IsTerminal() }

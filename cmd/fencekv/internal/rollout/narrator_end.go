@@ -15,10 +15,11 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// announceSuccess gets the last status, and the details from before the rollout was marked as done.
-func (n *narrator) announceSuccess(s *wire.RolloutStatus, details *wire.StageProgress) {
+// announceSuccess gets the status with which the last stage has ended. A later one has no details of the rollout.
+func (n *narrator) announceSuccess(s *wire.RolloutStatus) {
+	details := s.Stages
 	if s.Counts.Gone > 0 {
-		how := cmp.Or(term.Mark(n.state.Record.Policy().HasSuccessors(), "during the rollout"), "without trying the change")
+		how := cmp.Or(term.Mark(n.record.Policy().HasSuccessors(), "during the rollout"), "without trying the change")
 		cli.Notef(n.app, "fencekv: %s stopped reporting %s%s\n", term.CountOf(int(s.Counts.Gone), "consumer"), how, namesOf(s, wire.ConsumerGone))
 	}
 	if s.Counts.Dropped > 0 {
@@ -48,23 +49,22 @@ func warnOfSickMachines(a *cli.App, c *cli.Caller, s *wire.RolloutStatus) {
 	}
 }
 
-func (n *narrator) explainHold(ctx context.Context, t turn) {
-	n.announceFailure(t)
-	why, when := "the change may not be to blame", "When the consumers work again, run"
-	if t.step.Failure == steering.Relapsed {
-		why, when = "the service failed with the old values too", "If the change is right, run"
-	}
-	cli.Notef(n.app, "Nothing was undone, because %s. Its rollout is stuck.\n%s\n%s the same apply to continue.\n", why, n.adviseUnchanged(ctx), when)
-}
-
-func (n *narrator) explainLeave(ctx context.Context, t turn) {
-	n.announceFailure(t)
+// explainStuck follows a failure after which nothing is undone.
+func (n *narrator) explainStuck(ctx context.Context, o outcome) {
 	advice := n.adviseUnchanged(ctx)
-	if record := t.state.Record; t.step.Failure == steering.ShortLived && record.Stages != nil { // no status shows that failure
-		advice = trees.AdviseFailedStages(n.client, n.prefix, record.Revision)
+	if !n.resumes() {
+		why, when := "the change may not be to blame", "When the consumers work again, run"
+		if o.failure == steering.Relapsed {
+			why, when = "the service failed with the old values too", "If the change is right, run"
+		}
+		cli.Notef(n.app, "Nothing was undone, because %s. Its rollout is stuck.\n%s\n%s the same apply to continue.\n", why, advice, when)
+		return
+	}
+	if o.failure == steering.ShortLived && n.record.Stages != nil { // no status shows that failure
+		advice = trees.AdviseFailedStages(n.client, n.prefix, n.record.Revision)
 	}
 	cli.Notef(n.app, "This run changed no keys, so it has nothing to write back.\n%s\n", advice)
-	if t.step.Failure == steering.Untested { // checks take seconds to notice the end of an outage
+	if o.failure == steering.Untested { // checks take seconds to notice the end of an outage
 		cli.Notef(n.app, "When rollout status shows that the consumers work again, run the same apply to continue.\n")
 	}
 }
@@ -72,7 +72,7 @@ func (n *narrator) explainLeave(ctx context.Context, t turn) {
 // adviseUnchanged returns the advice after a run that undoes nothing. It leaves a stuck rollout.
 func (n *narrator) adviseUnchanged(ctx context.Context) string {
 	s, err := trees.ReadRollout(context.WithoutCancel(ctx), n.client, n.prefix, 1)
-	if err != nil || s.Rollout == nil || s.Rollout.Token != n.state.Record.Token {
+	if err != nil || s.Rollout == nil || s.Rollout.Token != n.record.Token {
 		return "To see what to do: " + trees.StatusCommand(n.client, n.prefix)
 	}
 	for _, c := range s.Causes {
@@ -83,10 +83,13 @@ func (n *narrator) adviseUnchanged(ctx context.Context) string {
 	return trees.AdviseStuckStatus(context.WithoutCancel(ctx), n.client, &s)
 }
 
-// explainYield says who has ended the rollout, and returns how the command exits.
-func (n *narrator) explainYield(ended *wire.Rollout) error {
-	by := term.Printable(ended.EndedBy)
+// explainEnd says how the rollout of a status has ended, and returns how the command exits.
+func (n *narrator) explainEnd(s *wire.RolloutStatus) error {
+	ended, by := s.Rollout, term.Printable(s.Rollout.EndedBy)
 	switch {
+	case ended.Phase == wire.PhaseDone && by == "":
+		n.announceSuccess(cmp.Or(n.last, s))
+		return nil
 	case ended.Phase == wire.PhaseSuperseded:
 		cli.Notef(n.app, "fencekv: the rollout has ended, because later writes have replaced all keys of its change\nTo see them: %s\n",
 			n.client.Advise("fencekv history %s", n.prefix))
@@ -108,34 +111,20 @@ func (n *narrator) explainYield(ended *wire.Rollout) error {
 func (n *narrator) explainFailedUndo(err error) {
 	_, unknown := errors.AsType[*client.UnknownError](err)
 	advise := trees.AdviseStuck
-	if n.state.Record.Stages != nil {
+	if n.record.Stages != nil {
 		advise = trees.AdviseFailedStages
 	}
 	switch code := client.CodeOf(err); {
-	case errors.Is(err, errEnded):
 	case !unknown && (code == wire.CodeStaleOwner || code == wire.CodeRevisionMismatch):
 		cli.Notef(n.app, "nothing was undone, because somebody else has taken over %s\n", term.Printable(n.prefix))
-		if n.state.Record.Stages != nil {
+		if n.record.Stages != nil {
 			cli.Notef(n.app, "Consumers that were not admitted keep the previous values. See %s\n", trees.StatusCommand(n.client, n.prefix))
 		}
 	case unknown:
-		cli.Notef(n.app, "the old values may or may not be back. If not, the rollout is stuck.\n%s\n", advise(n.client, n.prefix, n.state.Record.Revision))
+		cli.Notef(n.app, "the old values may or may not be back. If not, the rollout is stuck.\n%s\n", advise(n.client, n.prefix, n.record.Revision))
 	case plans.LacksSpace(err):
-		cli.Notef(n.app, "nothing was undone, so the rollout is stuck. Make space first, as the error below says.\n%s\n", advise(n.client, n.prefix, n.state.Record.Revision))
+		cli.Notef(n.app, "nothing was undone, so the rollout is stuck. Make space first, as the error below says.\n%s\n", advise(n.client, n.prefix, n.record.Revision))
 	default:
-		cli.Notef(n.app, "nothing was undone, so the rollout is stuck.\n%s\n", advise(n.client, n.prefix, n.state.Record.Revision))
+		cli.Notef(n.app, "nothing was undone, so the rollout is stuck.\n%s\n", advise(n.client, n.prefix, n.record.Revision))
 	}
-}
-
-// announceOldValues says whether the consumers have gone back after an undo.
-func (n *narrator) announceOldValues(ctx context.Context, t turn) {
-	if t.step.Failure == steering.NoFailure {
-		fmt.Fprintf(n.app.Stderr, "rolled back: %s\n", trees.DescribeCounts(t.status.Counts))
-		return
-	}
-	failure := n.describeFailure(t)
-	if t.step.Failure == steering.Refused {
-		failure = fmt.Errorf("%w\n%s", failure, trees.AdviseRefusal(ctx, n.client, t.status))
-	}
-	n.printFailure("not all consumers are known to work with the old values", failure)
 }

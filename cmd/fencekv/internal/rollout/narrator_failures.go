@@ -19,13 +19,13 @@ var (
 )
 
 // announceFailure says why the rollout has failed, and what may help.
-func (n *narrator) announceFailure(t turn) {
-	if t.status != nil && slices.ContainsFunc(t.status.Consumers, mayStillBeStarting) {
+func (n *narrator) announceFailure(o outcome) {
+	if o.status != nil && slices.ContainsFunc(o.status.Consumers, mayStillBeStarting) {
 		cli.Notef(n.app, "A consumer has not passed its health check in time. If it only needs longer to start, "+
 			"raise --healthy-within of its exec or render, or that option of its client.\n")
 	}
-	n.printFailure("the rollout failed", n.describeFailure(t))
-	if advice := n.adviseEnds(t.step); advice != "" {
+	n.printFailure("the rollout failed", n.describeFailure(o))
+	if advice := n.adviseEnds(o.failure); advice != "" {
 		cli.Notef(n.app, "%s\n", advice)
 	}
 }
@@ -36,47 +36,40 @@ func mayStillBeStarting(c wire.Consumer) bool {
 	return hasChange && c.Sick && c.Running < c.Revision
 }
 
-func (n *narrator) describeFailure(t turn) error {
-	s := t.status
-	switch t.step.Failure {
-	case steering.LockLost:
-		return errLockLost
-	case steering.Refused, steering.Died:
-		return refusalOf(s)
-	case steering.StageFailed, steering.Deserted:
-		return errors.New(s.Stages.Failure)
+func (n *narrator) describeFailure(o outcome) error {
+	switch o.failure {
+	case steering.Interrupted:
+		return o.err
 	case steering.Untested:
-		return withSickness(errUntested, s)
+		return withSickness(errUntested, o.status)
 	case steering.Relapsed:
-		return withSickness(errRelapsed, s)
-	case steering.Flapped:
-		return errors.New(steering.DescribeFlapping(s.Flapping))
+		return withSickness(errRelapsed, o.status)
 	case steering.Stalled:
-		return n.describeTimeout(t)
+		return n.describeTimeout(o)
 	case steering.Blocked:
-		return fmt.Errorf("%w\n%w", n.describeTimeout(t), errUntested)
+		return fmt.Errorf("%w\n%w", n.describeTimeout(o), errUntested)
 	case steering.ShortLived:
 		return fmt.Errorf("%s has stopped with the new values, and its service has not stayed healthy for the bake of %s within the rollout-timeout of %s",
-			t.step.Stop.Name, n.bake, n.timeout)
+			n.record.Verdict.Stopped, n.bake, n.timeout)
 	}
-	return t.err
+	return errors.New(o.failure.Describe(o.status))
 }
 
-func (n *narrator) describeTimeout(t turn) error {
-	seen := t.err
-	if s := t.status; s != nil {
+func (n *narrator) describeTimeout(o outcome) error {
+	seen := o.err
+	if s := o.status; s != nil {
 		seen = errors.New(describeProgress(s) + namesOf(s, wire.ConsumerTrying, wire.ConsumerWaiting))
 	}
 	return fmt.Errorf("no progress for %s (%s): %w", n.timeout, n.nameOf("rollout-timeout"), seen)
 }
 
 // adviseEnds returns advice for a failure that harmless ends of processes can cause too, or "".
-func (n *narrator) adviseEnds(step steering.Step) string {
-	if step.Failure == steering.ShortLived {
+func (n *narrator) adviseEnds(failure steering.Failure) string {
+	if failure == steering.ShortLived {
 		return "Find out why it stopped: the new values may make a liveness probe fail"
 	}
-	isSilent := step.Failure == steering.Died || step.Failure == steering.Deserted
-	if isSilent && n.state.Record.Policy() == records.SingleTrial {
+	isSilent := failure == steering.Died || failure == steering.Deserted
+	if isSilent && n.record.Policy() == records.SingleTrial {
 		return "A deployment or a scale-in looks the same" + n.advise("To let a successor try the change first", "repeat-trial", "true")
 	}
 	return ""

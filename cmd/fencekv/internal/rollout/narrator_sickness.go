@@ -6,7 +6,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
-	"github.com/fencekv/fencekv/configuration/steering"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -46,24 +45,23 @@ func (n *narrator) warnOfFlapping(f *wire.Flapping) {
 }
 
 // noteCorrection says once that a bake keeps a correction from consumers that fail without it.
-func (n *narrator) noteCorrection(t turn) {
-	isBaking := t.state.Activity == steering.Baking && t.step.Action != steering.Bake // that one is not announced yet
-	if n.toldOfCorrection || !isBaking || t.status.Stages == nil || t.status.Stages.AwaitCorrection == 0 {
+func (n *narrator) noteCorrection(s *wire.RolloutStatus) {
+	if n.toldOfCorrection || s.Stages.AwaitCorrection == 0 {
 		return
 	}
 	n.toldOfCorrection = true
-	accept := trees.EndCommand(n.client, "accept", n.prefix, t.state.Record.Revision)
+	accept := trees.EndCommand(n.client, "accept", n.prefix, n.record.Revision)
 	shortcut := "cancel this run, which undoes the change, and apply it again with --stages ''"
 	switch {
-	case t.state.Resumes: // its end leaves a stuck rollout, which needs no admin right
+	case len(n.changes) == 0: // its end leaves a stuck rollout, which needs no admin right
 		shortcut = "cancel this run, and then run: " + accept
 	case n.isSaved:
 		shortcut += ", from a new plan"
 	}
 	advice := "To give it to all at once, " + shortcut
-	if t.state.Unattended { // a cancel would take the correction from its canaries
+	if !n.settings().BakesCures { // a cancel would take the correction from its canaries
 		advice = "If all that are held back keep failing their health check, they get it in 20 seconds"
 	}
 	cli.Notef(n.app, "note: the change is a correction, and the bake keeps it from %s\n%s\nWith the admin right, you can leave this run alone: %s\n",
-		term.CountOf(int(t.status.Stages.AwaitCorrection), "failing consumer"), advice, accept)
+		term.CountOf(int(s.Stages.AwaitCorrection), "failing consumer"), advice, accept)
 }

@@ -90,6 +90,20 @@ func checkLevel(ctx context.Context, c *cli.Caller, prefix string) error {
 	return nil
 }
 
+// checkLeader refuses a rollout that nobody would steer. A plain write would give the change to all, so this is no
+// hindrance that a run may pass.
+func (p *preparation) checkLeader(ctx context.Context) error {
+	s, err := trees.ReadRollout(ctx, p.client, p.prefix, 1, withStages)
+	if err != nil {
+		return err
+	}
+	if s.Stages != nil && s.Stages.LeaderSteers {
+		return nil
+	}
+	return errors.New("the leader steers rollouts, but it or the node that has answered runs a release before 0.13.0. Nothing was changed\n" +
+		"Upgrade the nodes first, see docs/operate/upgrade.md. Until then, use the command of their release")
+}
+
 // TurnOffWithoutConsumers turns the rollout off if no consumer of prefix runs, because nobody could try the change.
 func (r *Flags) TurnOffWithoutConsumers(ctx context.Context, c *cli.Caller, prefix string) error {
 	s, err := trees.ReadRollout(ctx, c, prefix, 1)
@@ -136,6 +150,9 @@ func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 	if err := p.refuseForNow(p.checkConsumers(&s)); err != nil {
 		return err
 	}
+	if err := p.refuseForNow(p.checkLeader(ctx)); err != nil {
+		return err
+	}
 	if p.way == abortFirst {
 		plan, err = p.prepareTakeOver(ctx, &s, plan)
 	} else {
@@ -157,8 +174,9 @@ func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 	if p.target == "" && !p.flags.Changed("rollout") {
 		p.record.SpareEnded()
 	}
+	p.record.Steer(p.settings())
 	if p.entrusts() {
-		p.record.Entrust(p.settings().Stored())
+		p.record.Entrust(p.settings())
 	}
 	if len(p.changes) > 0 {
 		return p.checkUndo(ctx, plan)
@@ -354,6 +372,9 @@ func (p *preparation) continueStages(ctx context.Context) error {
 	}
 	if dead.IsOpen() { // otherwise somebody has just ended it
 		p.record.Continue(dead)
+	}
+	if p.inherits && dead.Bake != nil { // the leader has watched it all along
+		p.record.BeginBake(*dead.Bake)
 	}
 	return nil
 }

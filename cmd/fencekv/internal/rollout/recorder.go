@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
@@ -12,45 +11,20 @@ import (
 	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/configuration/rollouts/records"
+	"github.com/fencekv/fencekv/configuration/steering"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/calltrace"
 )
+
+// This file has what a job writes after its change: its answers to the leader, and the undo.
 
 var (
 	errEnded    = errors.New("somebody else has ended the rollout")
 	errLockLost = errors.New("this pipeline has lost its lock")
 )
 
-// recorder writes the record of a rollout, and its undo. It makes all writes with one token, so the store refuses
-// them once somebody else has the lock.
-type recorder struct {
-	client *cli.Caller
-	prefix string
-	token  uint64
-
-	recorded bool          // the store has had the record
-	ended    *wire.Rollout // nil unless somebody else has aborted or accepted it
-}
-
 func recordOp(prefix string, record *records.Record, c client.Condition) client.Op {
 	return client.PutOp(rollouts.RecordKey(prefix), record.Encode(), c).WithContentType(wire.TypeJSON)
-}
-
-// writeRecord stores only the record. That is outside the prefix, so a check makes it depend on the token.
-func (r *recorder) writeRecord(ctx context.Context, record *records.Record) (uint64, error) {
-	return r.write(ctx, record, []client.Op{client.CheckOp(r.prefix+"@rollout", client.Absent())})
-}
-
-// markUntested lets a status say why the rollout is stuck, and keeps the leader from continuing it. It changes the
-// stored record, and not that of the pipeline, which may already have the next stage. s is the last status.
-func (r *recorder) markUntested(ctx context.Context, s *wire.RolloutStatus) error {
-	record, _, err := readRecord(ctx, r.client, r.prefix)
-	if err != nil || record.Token != r.token {
-		return err
-	}
-	record.StopUntested(rollouts.UntestedCase(s))
-	_, err = r.writeRecord(ctx, record)
-	return err
 }
 
 // readRecord returns the stored record of a prefix, and the revision of its value.
@@ -66,11 +40,62 @@ func readRecord(ctx context.Context, c *cli.Caller, prefix string) (*records.Rec
 	return record, stored.Revision, nil
 }
 
-// writeBack writes the undo. The store refuses it if somebody has written or locked one of its keys.
-func (r *recorder) writeBack(ctx context.Context, record *records.Record, b *backup) error {
-	ctx = calltrace.WithIDSuffix(ctx, history.UndoMark)
-	_, err := r.write(ctx, record, b.undoOps(record.Revision), client.Reason(history.RollbackReason(record.Previous, rollouts.UndoReason)))
+// refreshRecord leaves the record alone if no node answers, because the next status leads here again.
+func (p *pipeline) refreshRecord(ctx context.Context) error {
+	record, revision, err := readRecord(ctx, p.client, p.prefix)
+	if err == nil && record.Token == p.record.Token {
+		p.record, p.recorded = *record, revision
+	}
+	if isOutage(err) || ctx.Err() != nil {
+		return nil
+	}
 	return err
+}
+
+// confirm lets the open stage end. If that fails, the question stays, and is answered again.
+func (p *pipeline) confirm(ctx context.Context) {
+	record := p.record
+	record.Confirm()
+	written, err := p.client.Put(ctx, rollouts.RecordKey(p.prefix), record.Encode(), client.If(client.AtRevision(p.recorded)), client.ContentType(wire.TypeJSON))
+	if err == nil {
+		p.record, p.recorded = record, written.Revision
+	}
+}
+
+// takeBack writes the old values from memory, which needs no history. A node does it instead if this run has only
+// resumed the rollout, or if a hotfix has touched one of its keys. The node knows which keys nobody has written since.
+func (p *pipeline) takeBack(ctx context.Context, o outcome) error {
+	ctx = context.WithoutCancel(ctx) // only the store knows whether the token is still valid
+	if len(p.changes) > 0 {
+		if err := p.writeBack(ctx, p.narrator.describeFailure(o)); !isAboutOneKey(err) {
+			return err
+		}
+	}
+	err := p.abort(ctx, p.record.Token, p.record.Token, o.failure.Reason(), client.NewRequestID()+history.UndoMark)
+	if err == nil && len(p.changes) > 0 {
+		cli.Notef(p.app, "note: the keys that somebody has written during the rollout keep their values\n")
+	}
+	return err
+}
+
+// writeBack writes the undo. The store refuses it if somebody has written or locked one of its keys.
+func (p *pipeline) writeBack(ctx context.Context, failure error) error {
+	record := p.record
+	record.Undo(fmt.Sprintf("%.*s", steering.MaxFailure, failure.Error()))
+	reason := client.Reason(history.RollbackReason(record.Previous, rollouts.UndoReason))
+	for {
+		// An abort or an accept uses the same token, so only this condition keeps the job from overruling them.
+		ended, unchanged, err := p.readEnd(ctx)
+		if ended != nil {
+			return errEnded
+		}
+		if err == nil {
+			_, err = p.write(calltrace.WithIDSuffix(ctx, history.UndoMark), &record, unchanged, p.backup.undoOps(record.Revision), reason)
+		}
+		if !isRecordMismatch(err, p.prefix) { // otherwise the leader has just written the record
+			return err
+		}
+	}
 }
 
 // isAboutOneKey reports whether the store has refused a transaction only for what has happened to one of its keys.
@@ -85,61 +110,27 @@ func isAboutOneKey(err error) bool {
 	return refusal.Code == wire.CodeRevisionMismatch || refusal.Code == wire.CodeKeyNotFound
 }
 
-// write stores the record together with ops, and returns the revision. It continues after ctx has
-// ended, because only the store knows whether the token is still valid.
-func (r *recorder) write(ctx context.Context, record *records.Record, ops []client.Op, options ...client.WriteOption) (uint64, error) {
-	ctx, options = context.WithoutCancel(ctx), append(options, client.Fence(r.token))
-	for {
-		unended, err := r.ifUnended(ctx)
-		if err != nil {
-			return 0, err
-		}
-		done, err := r.client.Txn(ctx, r.prefix, append(slices.Clip(ops), recordOp(r.prefix, record, unended)), options...)
-		if err == nil {
-			return done.Revision, nil
-		}
-		if _, unknown := errors.AsType[*client.UnknownError](err); !unknown && r.noticeEnd(ctx) {
-			return 0, errEnded
-		}
-		if !isRecordMismatch(err, r.prefix) { // otherwise an earlier write of this pipeline has arrived late
-			return 0, err
-		}
+// write stores the record together with ops, under the token of the run, and returns the revision.
+func (p *pipeline) write(ctx context.Context, record *records.Record, c client.Condition, ops []client.Op, options ...client.WriteOption) (uint64, error) {
+	ops, options = append(ops, recordOp(p.prefix, record, c)), append(options, client.Fence(record.Token))
+	done, err := p.client.Txn(context.WithoutCancel(ctx), p.prefix, ops, options...)
+	if err != nil {
+		return 0, err
 	}
+	return done.Revision, nil
 }
 
-// ifUnended returns the condition under which the pipeline may write its record. Somebody who aborts or
-// accepts the rollout uses the same token, so only this keeps the pipeline from overruling them.
-func (r *recorder) ifUnended(ctx context.Context) (client.Condition, error) {
-	if !r.recorded {
-		return client.Condition{}, nil
+// readEnd returns the status if somebody else has ended the rollout. Otherwise it returns the condition that the record
+// is still as it is now.
+func (p *pipeline) readEnd(ctx context.Context) (ended *wire.RolloutStatus, unchanged client.Condition, err error) {
+	s, err := trees.ReadRollout(context.WithoutCancel(ctx), p.client, p.prefix, 1)
+	switch r := s.Rollout; {
+	case err != nil, r == nil:
+		return nil, unchanged, err
+	case r.Token == p.record.Token && r.EndedBy != "":
+		return &s, unchanged, nil
 	}
-	s, err := trees.ReadRollout(ctx, r.client, r.prefix, 1)
-	switch {
-	case err != nil:
-		return client.Condition{}, err
-	case r.isEnded(&s):
-		return client.Condition{}, errEnded
-	case s.Rollout == nil:
-		return client.Condition{}, nil
-	}
-	return client.AtRevision(s.Rollout.Recorded), nil
-}
-
-// isEnded reports whether s shows that somebody else has ended the rollout, and notes that.
-func (r *recorder) isEnded(s *wire.RolloutStatus) bool {
-	if stored := s.Rollout; stored != nil && stored.Token == r.token && stored.EndedBy != "" {
-		r.ended = stored
-	}
-	return r.ended != nil
-}
-
-// noticeEnd is like isEnded, and asks the store. A pipeline may notice the loss of its lock first.
-func (r *recorder) noticeEnd(ctx context.Context) bool {
-	if r.ended != nil {
-		return true
-	}
-	s, err := trees.ReadRollout(context.WithoutCancel(ctx), r.client, r.prefix, 1)
-	return err == nil && r.isEnded(&s)
+	return nil, client.AtRevision(s.Rollout.Recorded), nil
 }
 
 func isRecordMismatch(err error, prefix string) bool {

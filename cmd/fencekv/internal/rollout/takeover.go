@@ -20,7 +20,7 @@ import (
 //  1. It has a new change, and a stuck rollout of its prefix holds consumers back. A record holds back only one
 //     change, so a new one on top would give the stuck values to everybody.
 //  2. It has the same change, but that rollout can never pass. See hasFailedForGood.
-//  3. It has resumed such a rollout, and has seen its change fail. See steering.Abort.
+//  3. It has resumed such a rollout, and has seen its change fail. See records.Settings.Resumes.
 //  4. It has a new change, and the leader is about to undo the stuck one. See displacesUndo.
 //  5. It reverts a stuck change, and only an undo has space for that. See ExcuseRevert.
 //
@@ -217,12 +217,11 @@ func (p *preparation) takeOver(ctx context.Context, plan *plans.Plan, f *plans.F
 func (s *setup) awaitRevert(ctx context.Context, plan *plans.Plan) error {
 	fmt.Fprintln(s.app.Stderr, "the plan has the same values, so nothing else is written")
 	p := &pipeline{setup: s, backup: backupOf(s, plan), narrator: &narrator{setup: s}}
-	t := p.steer(ctx, turn{state: steering.AfterRevert(s.settings())})
-	p.narrator.announceOldValues(ctx, t)
-	if t.step.Failure != steering.NoFailure {
+	status := p.awaitOldValues(ctx, steering.HasOnlySickMachines) // the old values are what this run wants
+	if status == nil {
 		return cli.ExitStatus(wire.ExitRollout)
 	}
-	warnOfSickMachines(s.app, s.client, t.status)
+	warnOfSickMachines(s.app, s.client, status)
 	return nil
 }
 

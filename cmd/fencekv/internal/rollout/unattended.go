@@ -77,7 +77,7 @@ func (n *narrator) warnOfLeader(ctx context.Context, err error) {
 			return
 		}
 	}
-	n.announceLeader(trees.EndCommand(n.client, "abort", n.prefix, n.state.Record.Revision))
+	n.announceLeader(trees.EndCommand(n.client, "abort", n.prefix, n.record.Revision))
 }
 
 // warnOfFirstWrite is warnOfLeader for a run whose first write has failed with err.
@@ -93,7 +93,7 @@ func (n *narrator) warnOfFirstWrite(err error) {
 func (n *narrator) warnOfSlowUndo() {
 	if n.entrusts() {
 		cli.Notef(n.app, "undoing the change. If that fails, the leader continues the rollout, unless you run: %s\n",
-			trees.EndCommand(n.client, "abort", n.prefix, n.state.Record.Revision))
+			trees.EndCommand(n.client, "abort", n.prefix, n.record.Revision))
 	}
 }
 
@@ -104,7 +104,7 @@ func (n *narrator) announceLeader(abort string) {
 // readEntrusted returns the rollout of this run if the leader would continue it, or else nil.
 func (n *narrator) readEntrusted(ctx context.Context) (*wire.Rollout, error) {
 	s, err := trees.ReadRollout(context.WithoutCancel(ctx), n.client, n.prefix, 1)
-	if r := s.Rollout; err == nil && r != nil && r.Token == n.state.Record.Token && r.Unattended {
+	if r := s.Rollout; err == nil && r != nil && r.Token == n.record.Token && r.Unattended {
 		return r, nil
 	}
 	return nil, err

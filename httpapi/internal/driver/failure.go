@@ -1,7 +1,6 @@
-package unattended
+package driver
 
 import (
-	"cmp"
 	"fmt"
 	"iter"
 
@@ -14,20 +13,8 @@ import (
 // describeFailure returns the text for the record, which outlasts the reports. It hides values in what consumers
 // have said, since any of them may be a password.
 func describeFailure(failure steering.Failure, s *wire.RolloutStatus, values iter.Seq2[string, []byte]) string {
-	var text string
-	switch failure {
-	case steering.Refused, steering.Died:
-		for i, c := range s.Consumers {
-			s.Consumers[i].Reason = redact.Hide(c.Reason, values, redact.Possible)
-		}
-		text = steering.DescribeRefusals(s)
-	case steering.Flapped:
-		s.Flapping.CheckFailure = redact.Hide(s.Flapping.CheckFailure, values, redact.Possible)
-		text = steering.DescribeFlapping(s.Flapping)
-	case steering.StageFailed, steering.Deserted:
-		text = s.Stages.Failure
-	}
-	return fmt.Sprintf("%.*s", steering.MaxFailure, cmp.Or(text, failure.Reason()))
+	steering.HideReasons(s, func(text string) string { return redact.Hide(text, values, redact.Possible) })
+	return fmt.Sprintf("%.*s", steering.MaxFailure, failure.Describe(s))
 }
 
 // valuesAround yields the values of the tree, before and after an undo.

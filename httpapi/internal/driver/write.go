@@ -1,4 +1,4 @@
-package unattended
+package driver
 
 import (
 	"context"
@@ -21,41 +21,40 @@ var errGivesWay = errors.New("somebody else needs the lock of the prefix")
 
 func (r *run) actor() *store.Actor { return r.leader.Submitter.ActorFor(r.principal(), r.prefix) }
 
-// store replaces the record that was last read.
-func (r *run) store(ctx context.Context, record *records.Record) error {
-	return r.commit(ctx, r.live.Rewrite(r.state, r.prefix, record), store.BriefLock{Holder: rollouts.NodeHolder}, "")
+// store replaces the record that was last read. That is outside the prefix, so it needs no lock.
+func (r *run) store(ctx context.Context, record records.Record) error {
+	d, err := r.actor().Step(ctx, r.live.Rewrite(r.state, r.prefix, &record), "")
+	return r.noteStored(&d, err)
 }
 
 // undo is store with the old values. Without its mark, plans would take it for a hotfix.
-func (r *run) undo(ctx context.Context, record *records.Record, failure steering.Failure, status *wire.RolloutStatus) error {
+func (r *run) undo(ctx context.Context, record records.Record, failure steering.Failure, status *wire.RolloutStatus) error {
 	changes, err := r.leader.PlanAbort(r.state, r.prefix, r.live)
 	if err != nil {
 		return err
 	}
 	record.Undo(describeFailure(failure, status, r.valuesAround(changes)))
-	r.actor().AuditRestored(changes)
-	txn := r.live.Rewrite(r.state, r.prefix, record)
+	actor := r.actor()
+	actor.AuditRestored(changes)
+	txn := r.live.Rewrite(r.state, r.prefix, &record)
 	rollouts.AddUndo(r.state, txn, changes)
-	return r.commit(ctx, txn, store.BriefLock{Holder: rollouts.AbortHolder, Reason: history.RollbackReason(record.Previous, failure.Reason())}, history.UndoMark)
+	lock := store.BriefLock{Resource: r.prefix, Holder: rollouts.AbortHolder, Reason: history.RollbackReason(record.Previous, failure.Reason())}
+	d, err := actor.WithLock(ctx, lock, func(ctx context.Context, token uint64) (fsm.Decision, error) {
+		txn.Tokens = []uint64{token}
+		return actor.MarkedStep(ctx, txn, lock.Reason, history.UndoMark)
+	})
+	return r.noteStored(&d, err)
 }
 
-func (r *run) commit(ctx context.Context, txn *fsm.Txn, lock store.BriefLock, mark string) error {
-	if !r.turn.hasCome() {
-		return errGivesWay
-	}
-	actor := r.actor()
-	d, err := r.turn.take(ctx, r.leader, actor, lock, func(ctx context.Context, token uint64) (fsm.Decision, error) {
-		txn.Tokens = []uint64{token}
-		return actor.MarkedStep(ctx, txn, lock.Reason, mark)
-	})
-	if err := r.errorOf(&d, err); err != nil {
+func (r *run) noteStored(d *fsm.Decision, err error) error {
+	if err := r.errorOf(d, err); err != nil {
 		return err
 	}
 	r.recorded = d.Revision
 	return nil
 }
 
-// lease shows everybody that a run is alive.
+// lease shows everybody that a run continues a rollout whose job is gone.
 type lease struct {
 	id        string // empty unless it is held
 	renewedAt time.Time
@@ -67,6 +66,28 @@ const (
 )
 
 func (r *run) leaseResource() string { return rollouts.NodeLock(r.prefix, r.token, r.leader.Name) }
+
+// keepLease takes or renews the lease. A deployment or the next job goes first, so it fails while one has the lock.
+func (r *run) keepLease(ctx context.Context) error {
+	for folder := range rollouts.FoldersOf(r.prefix) {
+		if f := r.state.Fence(folder); f != nil && f.Lock != nil {
+			return errGivesWay
+		}
+	}
+	if r.lease.id != "" {
+		return r.renewLease(ctx)
+	}
+	// A job that was only paused must not undo the change when it wakes up. This makes its token stale.
+	nothing := func(context.Context, uint64) (fsm.Decision, error) { return fsm.Decision{}, nil }
+	if _, err := r.actor().WithLock(ctx, store.BriefLock{Resource: r.prefix, Holder: rollouts.NodeHolder}, nothing); err != nil {
+		return err
+	}
+	if err := r.acquireLease(ctx); err != nil {
+		return err
+	}
+	r.report(codeContinued, "continuing a rollout whose pipeline is gone")
+	return nil
+}
 
 func (r *run) acquireLease(ctx context.Context) error {
 	r.lease = lease{id: randomid.New(), renewedAt: time.Now()} // it may be granted despite an error
