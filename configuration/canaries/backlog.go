@@ -36,7 +36,7 @@ type SchemaCheck func(s *fsm.State, changes []history.KeyChange) bool
 
 // readBacklog takes time for the keys that were written since the release, and not for the others.
 func (x *Index) readBacklog(s *fsm.State, r *record) *backlog {
-	b := &backlog{record: r, changes: findChanges(s, r.Layers), fits: x.Fits, restore: restoreOf(s)}
+	b := &backlog{record: r, changes: findChanges(s, r.Layers), fits: x.Fits, restore: history.LastRestore(s)}
 	b.released = r.Released.without(b.shelved)
 	base := b.released
 	for _, t := range r.Trials {
@@ -232,10 +232,7 @@ func (b *backlog) changesFor(s *fsm.State, v version) (changes []history.KeyChan
 }
 
 func changeTo(e *fsm.Entry, old *fsm.Value) history.KeyChange {
-	if old != nil && old.Deleted {
-		old = nil
-	}
-	return history.KeyChange{Key: e.Key, Old: e.Now, New: old}
+	return history.KeyChange{Key: e.Key, Old: e.Now, New: history.Existing(old)}
 }
 
 // keepsSchemas is false if the values of v break the schema of a tree, and those of base don't. Values without some

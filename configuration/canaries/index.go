@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -57,7 +58,7 @@ func (f *feed) advance(s *fsm.State, recent Recent, note func(fsm.Change)) bool 
 	if s.Revision() <= before.revision {
 		return true
 	}
-	*f = feed{s.Revision(), era{restoreOf(s), s.ErasedIndex(), s.Level()}}
+	*f = feed{s.Revision(), era{history.LastRestore(s), s.ErasedIndex(), s.Level()}}
 	if recent == nil || before.revision == 0 || f.era != before.era {
 		return false
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -131,8 +132,8 @@ func (k *Keeper) isDue(s *fsm.State, a *attention, t *team, now time.Time) bool 
 // plan looks at one service.
 func (k *Keeper) plan(s *fsm.State, service Service, members []*member, added map[string]int, now time.Time) (Update, bool) {
 	a, u := k.seen[service], Update{Service: service, KeptRecord: fsm.KeptRecord{Key: service.RecordKey()}}
-	e := s.Entry(u.Key)
-	if e != nil && !e.Now.Deleted {
+	e := history.LiveEntry(s, u.Key)
+	if e != nil {
 		u.If, u.Writer = e.Now.Revision, writerOf(e.Now)
 	}
 	var reporter *member
@@ -164,7 +165,7 @@ func (k *Keeper) plan(s *fsm.State, service Service, members []*member, added ma
 	if r.IdleMs != 0 && now.Sub(time.UnixMilli(r.IdleMs)) >= keepIdleFor && !r.hasFailure() {
 		return u, true
 	}
-	a.after = max(r.Released.complete(), restoreOf(s))
+	a.after = max(r.Released.complete(), history.LastRestore(s))
 	if len(r.Trials) > 0 && r.IdleMs == 0 {
 		a.dueAt = now.Add(watchInterval)
 	}

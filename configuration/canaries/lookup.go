@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/fsm"
 )
 
@@ -69,9 +70,9 @@ func (l *lookup) read(s *fsm.State) *record {
 func (x *Index) holdsOf(s *fsm.State, l *lookup, r *record) *holds {
 	now := sources{record: r, period: s.ClockMs() / backlogFor.Milliseconds()}
 	complete := r.Released.complete()
-	now.layers, now.control = x.stamps(s, r.Layers, max(complete, restoreOf(s)))
+	now.layers, now.control = x.stamps(s, r.Layers, max(complete, history.LastRestore(s)))
 	switch {
-	case max(now.layers, restoreOf(s)) <= complete:
+	case max(now.layers, history.LastRestore(s)) <= complete:
 		return nil
 	case max(now.layers, now.control) > s.Revision(): // the request has read its state before the last write
 		return &holds{backlog: x.readBacklog(s, r)}

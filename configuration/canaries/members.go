@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -48,7 +49,7 @@ func readMember(s *fsm.State, e *fsm.Entry) (*member, Service, bool) {
 
 // isForeign reports whether a revision is one of another store, which no restore has replaced since.
 func isForeign(s *fsm.State, revision uint64) bool {
-	return revision > s.Revision() || s.IsForeign(revision) && restoreOf(s) == 0
+	return revision > s.Revision() || s.IsForeign(revision) && history.LastRestore(s) == 0
 }
 
 // reportedVersion returns the writes that a report shows its process to have. A full list of held writes may have
@@ -117,8 +118,8 @@ func (m *member) failedBefore(write uint64) bool { return m.Failed != 0 && m.Fai
 // refusesReports reports whether a full quota may keep a process from saying which keys it has.
 func refusesReports(s *fsm.State, key string) bool {
 	const growth = 256 // with the text of a failure
-	e := s.Entry(key)
-	if e == nil || e.Now.Deleted {
+	e := history.LiveEntry(s, key)
+	if e == nil {
 		return false
 	}
 	// The whole entry counts, because this one could give up its earlier values, and others may have none.

@@ -52,11 +52,11 @@ func (n *round) hasLaterWrites(place int) bool {
 
 // addLaterWrites reports whether there were any.
 func (n *round) addLaterWrites(place int) bool {
-	if !n.hasLaterWrites(place) {
+	t, values := &n.Trials[place], n.valuesFor(place)
+	if len(n.beyond(n.s, t.Values, values)) == 0 {
 		return false
 	}
-	t := &n.Trials[place]
-	n.extend(t, n.valuesFor(place))
+	n.extend(t, values)
 	t.Rests = false
 	if t.Failure != nil {
 		t.Failure.IsRetried = true

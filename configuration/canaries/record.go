@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/fsm"
 )
 
@@ -123,16 +124,9 @@ func decodeRecord(e *fsm.Entry) *record {
 
 // readRecord is decodeRecord without the records from before a restore, whose revisions describe the past.
 func readRecord(s *fsm.State, e *fsm.Entry) *record {
-	if e == nil || e.Now.Revision <= restoreOf(s) {
+	if e == nil || e.Now.Revision <= history.LastRestore(s) {
 		return nil
 	}
 	return decodeRecord(e)
 }
 
-// restoreOf returns the revision of the last restore, or 0.
-func restoreOf(s *fsm.State) uint64 {
-	if _, restore := s.Floor(); restore != nil {
-		return restore.Revision
-	}
-	return 0
-}

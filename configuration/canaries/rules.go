@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -44,7 +45,7 @@ func (x *Index) firstRecord(s *fsm.State, service Service, members []*member, no
 	switch {
 	case len(r.Released) > 0:
 	case isNewlyRestored(s, now):
-		r.Released = upTo(restoreOf(s) - 1)
+		r.Released = upTo(history.LastRestore(s) - 1)
 	default:
 		r.Released, r.Down = upTo(s.Revision()), true
 		x.inheritFailures(s, service, r, now)

@@ -2,7 +2,6 @@ package canaries
 
 import (
 	"cmp"
-	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -28,7 +27,7 @@ func List(s *fsm.State, prefix string, now time.Time, mayRead func(key string) b
 // makes the status refused, also if its process has ended.
 func AddToStatus(s *fsm.State, status *wire.RolloutStatus, now time.Time, mayRead func(key string) bool) {
 	status.Canaries = List(s, status.Prefix, now, mayRead)
-	if !slices.ContainsFunc(status.Canaries, isRefused) || status.State == wire.RolloutStuck {
+	if !slices.ContainsFunc(status.Canaries, func(c wire.Canary) bool { return c.HasFailed() }) || status.State == wire.RolloutStuck {
 		return
 	}
 	if status.State = wire.RolloutRefused; status.Change != nil {
@@ -71,8 +70,6 @@ func AddToTrees(s *fsm.State, trees []wire.FollowedTree, limit int, now time.Tim
 	return worst, len(trees)
 }
 
-func isRefused(c wire.Canary) bool { return c.HasFailed() }
-
 // lister describes each service at most once.
 type lister struct {
 	s       *fsm.State
@@ -89,8 +86,8 @@ type lister struct {
 func newLister(s *fsm.State, now time.Time, mayRead func(key string) bool) *lister {
 	l := &lister{s: s, mayRead: mayRead, described: map[*record][]canary{}, homes: map[string]bool{}, reverts: map[string]reverted{}}
 	l.roster = roster{keepsEnded: true, services: map[Service]*team{}, byKey: map[string]Service{}}
-	for e := range records(s) {
-		if !mayHaveTrial(e.Now) {
+	for e := range rollouts.SkipReports(s) {
+		if !fsm.IsCanaryRecord(e.Key) || !mayHaveTrial(e.Now) {
 			continue
 		}
 		// Nobody needs to hear of a service that was shut down.
@@ -99,24 +96,6 @@ func newLister(s *fsm.State, now time.Time, mayRead func(key string) bool) *list
 		}
 	}
 	return l
-}
-
-// records yields the keys that may be records, and skips each folder of reports in one step.
-func records(s *fsm.State) iter.Seq[*fsm.Entry] {
-	return func(yield func(*fsm.Entry) bool) {
-		for after, more := "", true; more; {
-			more = false
-			for e := range s.ScanEntries(wire.RolloutPrefix, after) {
-				if folder, _, isReport := strings.Cut(e.Key, wire.ConsumerInfix); isReport {
-					after, more = folder+wire.ConsumerInfix+"\xff", true // no key has that byte
-					break
-				}
-				if fsm.IsCanaryRecord(e.Key) && !yield(e) {
-					return
-				}
-			}
-		}
-	}
 }
 
 func (l *lister) list(prefix string) (listed []wire.Canary) {
@@ -246,7 +225,7 @@ func (l *lister) addKeys(c *canary, n *round, t *trial) {
 		newest, _ := n.s.TreeValueAt(n.s.Entry(k.key), fsm.MaxNumber)
 		c.Keys = append(c.Keys, wire.CanaryKey{
 			Key: k.key, Writes: slices.Sorted(slices.Values(k.writes)), Released: k.releasedVersion(), Gone: k.isGone,
-			Deleted: newest == nil || newest.Deleted,
+			Deleted: history.Existing(newest) == nil,
 		})
 	}
 	if slices.ContainsFunc(c.tried, func(k triedKey) bool { return n.mayBeCorrected(t, k) }) {
@@ -289,13 +268,10 @@ func (n *round) keysOf(t *trial) (keys []triedKey) {
 			continue
 		}
 		old, isKnown := released.valueOf(n.s, n.s.Entry(k.key))
-		if old != nil && old.Deleted {
-			old = nil
-		}
 		// The history may have dropped the failed write too.
 		mayHaveFailed := !isKnown && t.Failure.suspects(k.key)
 		if isTried[k.key] || mayHaveFailed {
-			keys = append(keys, triedKey{key: k.key, layer: k.layer, writes: writes, released: old, isGone: !isKnown})
+			keys = append(keys, triedKey{key: k.key, layer: k.layer, writes: writes, released: history.Existing(old), isGone: !isKnown})
 		}
 	}
 	if t.Failure != nil {

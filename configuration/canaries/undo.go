@@ -207,7 +207,7 @@ func (n *round) withoutOverridden(keys []triedKey, released version) []triedKey 
 		}
 		old, _ := released.valueOf(n.s, e)
 		newest, _ := n.s.TreeValueAt(e, fsm.MaxNumber)
-		return old != nil && !old.Deleted && newest != nil && !newest.Deleted
+		return history.Existing(old) != nil && history.Existing(newest) != nil
 	}
 	suspects := map[uint64]bool{}
 	for _, k := range keys {

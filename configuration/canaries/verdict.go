@@ -66,7 +66,7 @@ func (x *Index) Verdict(s *fsm.State, service Service, c Caller) Verdict {
 	v.layers = service.Layers()
 	own, _, _ := readMember(s, s.Entry(c.Key))
 	if hasOldValues(s, c, own) && isNewlyRestored(s, c.Now) {
-		if until := x.arrivals.waitsUntil(restoreOf(s), c.Key, c.Now); c.Now.Before(until) {
+		if until := x.arrivals.waitsUntil(history.LastRestore(s), c.Key, c.Now); c.Now.Before(until) {
 			return Verdict{Hold: &Hold{gone: &GoneError{IsBrief: true}}, Watch: l.key, Until: until}
 		}
 	}
@@ -84,7 +84,7 @@ func hasOldValues(s *fsm.State, c Caller, own *member) bool {
 	if own == nil {
 		return c.Life == Runs
 	}
-	return own.Revision < restoreOf(s)
+	return own.Revision < history.LastRestore(s)
 }
 
 // holds has the answers for the consumers of one service, as long as its backlog stays the same.

@@ -52,7 +52,7 @@ func (in Scope) Changes(s *fsm.State, prefix string, upTo uint64) iter.Seq[[]Wri
 				e := s.Entry(at.key)
 				v, _ := in.keptAt(s, e, revision)
 				before, known := in.keptAt(s, e, revision-1)
-				writes = append(writes, Write{e.Key, v, known && existing(before) == nil})
+				writes = append(writes, Write{e.Key, v, known && Existing(before) == nil})
 				if before == nil {
 					heap.Pop(&next)
 				} else {
@@ -67,8 +67,8 @@ func (in Scope) Changes(s *fsm.State, prefix string, upTo uint64) iter.Seq[[]Wri
 	}
 }
 
-// existing returns v, or nil if it is a tombstone.
-func existing(v *fsm.Value) *fsm.Value {
+// Existing returns v, which may be nil, or nil if it is a tombstone.
+func Existing(v *fsm.Value) *fsm.Value {
 	if v == nil || v.Deleted {
 		return nil
 	}

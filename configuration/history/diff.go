@@ -52,7 +52,7 @@ func (in Scope) Diff(s *fsm.State, prefix, after string, from, to uint64, limit 
 	for e := range Entries(s, prefix, after) {
 		old, oldKnown := in.valueAt(s, prefix, e, from)
 		next, nextKnown := in.valueAt(s, prefix, e, to)
-		change := KeyChange{e.Key, existing(old), existing(next)}
+		change := KeyChange{e.Key, Existing(old), Existing(next)}
 		if !oldKnown || !nextKnown {
 			gone.add(e.Key)
 		} else if len(changes) < limit && change.differs() {
@@ -63,9 +63,7 @@ func (in Scope) Diff(s *fsm.State, prefix, after string, from, to uint64, limit 
 }
 
 // IsSameValue reports whether a diff would show no change between two values. Each may be nil or a tombstone.
-func IsSameValue(a, b *fsm.Value) bool {
-	return !KeyChange{Old: existing(a), New: existing(b)}.differs()
-}
+func IsSameValue(a, b *fsm.Value) bool { return !Differ(a, b) }
 
 func (c KeyChange) differs() bool {
 	if c.Old == nil || c.New == nil || c.Old == c.New {

@@ -51,7 +51,7 @@ func Revert(s *fsm.State, prefix string, revisions []uint64) ([]KeyChange, error
 		case span.rewritten != 0:
 			return nil, &RewrittenError{key, span.rewritten}
 		default:
-			changes = append(changes, KeyChange{key, existing(now), existing(before)})
+			changes = append(changes, KeyChange{key, Existing(now), Existing(before)})
 		}
 	}
 	return changes, gone.orNil(s.TreeForgotten(prefix))
@@ -93,7 +93,7 @@ func findSpans(s *fsm.State, prefix string, revisions []uint64) (map[string]span
 }
 
 // Differ reports whether two values of a key are different for its readers. Each may be nil or a tombstone.
-func Differ(a, b *fsm.Value) bool { return KeyChange{Old: existing(a), New: existing(b)}.differs() }
+func Differ(a, b *fsm.Value) bool { return KeyChange{Old: Existing(a), New: Existing(b)}.differs() }
 
 // RevertID returns the fsm.Request.PartOf of a Revert in parts.
 func RevertID(prefix string, revisions []uint64) uint64 {

@@ -42,6 +42,14 @@ func LastChange(s *fsm.State, prefix string) uint64 {
 	return last
 }
 
+// LastRestore returns the revision of the last restore, or 0.
+func LastRestore(s *fsm.State) uint64 {
+	if _, restore := s.Floor(); restore != nil {
+		return restore.Revision
+	}
+	return 0
+}
+
 // Rollback returns what has to change so that a tree is as it was at a revision, or a *GoneError. A leased
 // value is neither deleted nor brought back, but it gives way to the value that its key had then.
 func Rollback(s *fsm.State, prefix string, to uint64) ([]KeyChange, error) {
@@ -55,7 +63,7 @@ func Rollback(s *fsm.State, prefix string, to uint64) ([]KeyChange, error) {
 		now, _ := s.TreeValueAt(e, fsm.MaxNumber)
 		if !known {
 			gone.add(e.Key)
-		} else if change := (KeyChange{e.Key, existing(now), existing(target)}); change.differs() {
+		} else if change := (KeyChange{e.Key, Existing(now), Existing(target)}); change.differs() {
 			changes = append(changes, change)
 		}
 	}

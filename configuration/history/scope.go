@@ -27,6 +27,14 @@ func ScanEntries(s *fsm.State, prefix string) iter.Seq[*fsm.Entry] {
 	return withoutRecords(prefix, s.ScanEntries(prefix, ""))
 }
 
+// LiveEntry returns nil unless the key exists.
+func LiveEntry(s *fsm.State, key string) *fsm.Entry {
+	if e := s.Entry(key); e != nil && !e.Now.Deleted {
+		return e
+	}
+	return nil
+}
+
 // IsJob reports whether a key has the record of a job, or had one before its deletion.
 func IsJob(e *fsm.Entry) bool {
 	last := e.Now

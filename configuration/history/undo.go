@@ -83,7 +83,7 @@ func undoAt(s *fsm.State, prefix string, upTo uint64) (u Undo) {
 // SkipParts returns the revision of a tree's last change if only parts with an ID have changed it after since.
 // Otherwise it returns since. So the condition of a rollback holds for its own resend.
 func SkipParts(s *fsm.State, prefix string, since, id uint64) uint64 {
-	if _, by := s.Floor(); by != nil && by.Cause == fsm.CauseRestore && by.Revision > since || s.TreeForgotten(prefix).Revision > since {
+	if LastRestore(s) > since || s.TreeForgotten(prefix).Revision > since {
 		return since
 	}
 	last := since

@@ -1,6 +1,7 @@
 package rollouts
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -30,7 +31,7 @@ func Admit(s *fsm.State, prefixes []string, revision uint64, consumer string) (*
 	if revision > s.Revision() { // they come from another store
 		return outdated, nil
 	}
-	report := liveEntry(s, consumer)
+	report := history.LiveEntry(s, consumer)
 	a, doubtful := &Admission{Revision: revision, Held: []uint64{}}, false
 	for _, layer := range prefixes {
 		for prefix := range recordedAround(s, layer) {
@@ -77,7 +78,7 @@ func StandingOf(s *fsm.State, layer, consumer string) (standing Standing) {
 			continue
 		}
 		standing.DependsOn = append(standing.DependsOn, RecordKey(prefix))
-		if !r.admits(s, prefix, liveEntry(s, consumer)) {
+		if !r.admits(s, prefix, history.LiveEntry(s, consumer)) {
 			standing.Excluded = append(standing.Excluded, fmt.Sprint(prefix, r.Revision))
 		}
 	}
@@ -85,14 +86,6 @@ func StandingOf(s *fsm.State, layer, consumer string) (standing Standing) {
 		standing.DependsOn = append(standing.DependsOn, consumer)
 	}
 	return standing
-}
-
-// liveEntry returns nil unless the key exists.
-func liveEntry(s *fsm.State, key string) *fsm.Entry {
-	if e := s.Entry(key); e != nil && !e.Now.Deleted {
-		return e
-	}
-	return nil
 }
 
 func (a *Admission) holdBack(s *fsm.State, r *Live, prefix, within string) error {
@@ -133,7 +126,8 @@ func recordedAround(s *fsm.State, prefix string) iter.Seq[string] {
 // number.
 func besideReports(s *fsm.State, prefix string) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for e := range skipping(s.Entries, prefix, endOfReportsOrCanaryRecords) {
+		endOf := func(key string) string { return cmp.Or(endOfReports(key), endOfCanaryRecords(key)) }
+		for e := range skipping(s.Entries, prefix, endOf) {
 			if !yield(e.Key) {
 				return
 			}
@@ -144,6 +138,12 @@ func besideReports(s *fsm.State, prefix string) iter.Seq[string] {
 // besideCanaryRecords yields the entries under wire.RolloutPrefix, and skips each folder of canary records in one step.
 func besideCanaryRecords(entries entriesAfter) iter.Seq[*fsm.Entry] {
 	return skipping(entries, wire.RolloutPrefix, endOfCanaryRecords)
+}
+
+// SkipReports yields the entries under wire.RolloutPrefix, and skips each folder of reports in one step. The caller must
+// keep no entry, see State.ScanEntries.
+func SkipReports(s *fsm.State) iter.Seq[*fsm.Entry] {
+	return skipping(s.ScanEntries, wire.RolloutPrefix, endOfReports)
 }
 
 // entriesAfter is State.Entries or State.ScanEntries.
@@ -171,11 +171,11 @@ func skipping(entries entriesAfter, prefix string, endOf func(key string) string
 // afterAllKeys is a byte that no key has, and that sorts last.
 const afterAllKeys = "\xff"
 
-func endOfReportsOrCanaryRecords(key string) string {
+func endOfReports(key string) string {
 	if folder, _, isReport := strings.Cut(key, wire.ConsumerInfix); isReport {
 		return folder + wire.ConsumerInfix + afterAllKeys
 	}
-	return endOfCanaryRecords(key)
+	return ""
 }
 
 func endOfCanaryRecords(key string) string {

@@ -17,7 +17,6 @@ type Report struct {
 
 	Entry *fsm.Entry
 	Value *fsm.Value // holds the report
-	Home  string
 }
 
 // ReadReport returns false if e, which may be nil, has no report that the store has kept.
@@ -29,7 +28,7 @@ func ReadReport(s *fsm.State, e *fsm.Entry) (Report, bool) {
 	if !ok || r.said == nil {
 		return Report{}, false
 	}
-	return Report{&r.ConsumerReport, e, r.said, r.home}, true
+	return Report{&r.ConsumerReport, e, r.said}, true
 }
 
 // LastRefusal returns the reason of the newest refusal that the store has kept of the process, or "".
@@ -86,9 +85,6 @@ func (a Around) HeldFrom(s *fsm.State, report *fsm.Entry) (changes []uint64) {
 
 // IsRecordKey reports whether a key may be the RecordKey of a prefix.
 func IsRecordKey(key string) bool { return strings.HasSuffix(key, recordSuffix) }
-
-// MayFollow reports whether the reports of a principal count for a prefix.
-func MayFollow(s *fsm.State, principal, prefix string) bool { return mayFollow(s, principal, prefix) }
 
 // AreUnchanged reports whether the keys of some layers are as they were at a revision, also those that expire.
 func AreUnchanged(s *fsm.State, layers []string, revision uint64) bool {

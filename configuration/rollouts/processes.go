@@ -66,7 +66,7 @@ func readProcess(s *fsm.State, e *fsm.Entry, nowMs int64) *process {
 	}
 	p.service = r.serviceOf(p.author)
 	// A refusal rolls a change back. So a report counts only for its home, and for what its author may read.
-	isDenied := func(prefix string) bool { return prefix != p.home && !mayFollow(s, p.author, prefix) }
+	isDenied := func(prefix string) bool { return prefix != p.home && !MayFollow(s, p.author, prefix) }
 	if slices.ContainsFunc(p.Prefixes, isDenied) {
 		p.Prefixes = slices.DeleteFunc(slices.Clone(p.Prefixes), isDenied)
 	}
@@ -114,7 +114,8 @@ func endingOf(v *fsm.Value) ending {
 	return exited
 }
 
-func mayFollow(s *fsm.State, principal, prefix string) bool {
+// MayFollow reports whether the reports of a principal count for a prefix.
+func MayFollow(s *fsm.State, principal, prefix string) bool {
 	if principal == "" || !s.AccessControl() {
 		return true
 	}

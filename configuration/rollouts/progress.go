@@ -315,8 +315,8 @@ func consumersOf(s *fsm.State, revision uint64, changes []history.KeyChange, all
 		id := [2]string{p.service, encodeRevisions(p.Held)}
 		if _, known := uses[id]; !known {
 			has := func(key string) bool {
-				e := s.Entry(key)
-				return e != nil && !e.Now.Deleted && e.CreateRevision <= revision && !slices.Contains(p.Held, e.Now.Revision)
+				e := history.LiveEntry(s, key)
+				return e != nil && e.CreateRevision <= revision && !slices.Contains(p.Held, e.Now.Revision)
 			}
 			uses[id] = slices.ContainsFunc(changes, func(c history.KeyChange) bool { return IsUsed(c.Key, p.layers, has) })
 		}
@@ -351,7 +351,7 @@ func (sc *scope) addUntried(p *wire.StageProgress, all []judged) {
 	tried := slices.Collect(maps.Values(services))
 	for e := range r.ownKeys(sc.s, sc.prefix) {
 		uses := func(c *process) bool { // only with stages does a later layer override
-			return IsUsed(e.Key, c.layers, func(key string) bool { return c.Stages && liveEntry(sc.s, key) != nil })
+			return IsUsed(e.Key, c.layers, func(key string) bool { return c.Stages && history.LiveEntry(sc.s, key) != nil })
 		}
 		switch {
 		case slices.ContainsFunc(tried, uses):

@@ -3,6 +3,7 @@ package rollouts
 import (
 	"time"
 
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -13,7 +14,7 @@ const sameDocument = time.Second
 // MaySkipTrying reports whether a consumer whose layers are in no rollout can use new keys without reporting that first.
 // newestPart is the revision of their last write that is a part of a change. Its rollout begins only with the last part.
 func MaySkipTrying(s *fsm.State, consumer string, newestPart uint64) bool {
-	e := liveEntry(s, consumer)
+	e := history.LiveEntry(s, consumer)
 	if e == nil {
 		return false
 	}
@@ -25,8 +26,7 @@ func MaySkipTrying(s *fsm.State, consumer string, newestPart uint64) bool {
 // write after the last report, but a restore or the release of held keys is none. With a health check, "trying" lasts
 // until the first pass anyway. After a refusal, it tells a crash with the new keys from the old failure.
 func canSkipTrying(s *fsm.State, r *wire.ConsumerReport) bool {
-	_, restore := s.Floor()
-	hasTheseKeys := r.Revision <= s.Revision() && (restore == nil || r.Revision >= restore.Revision)
+	hasTheseKeys := history.LastRestore(s) <= r.Revision && r.Revision <= s.Revision()
 	return s.Level() >= fsm.Level7 && r.State == wire.ConsumerHealthy && !r.HasCheck && len(r.Held) == 0 && hasTheseKeys
 }
 

@@ -147,7 +147,7 @@ func (r *Live) PlanUndo(s *fsm.State, prefix, within string) (changes []history.
 		if !known {
 			lost = append(lost, e.Key)
 		}
-		if change := (history.KeyChange{Key: e.Key, Old: unlessDeleted(e.Now), New: unlessDeleted(previous)}); change.Old != change.New {
+		if change := (history.KeyChange{Key: e.Key, Old: history.Existing(e.Now), New: history.Existing(previous)}); change.Old != change.New {
 			changes = append(changes, change)
 		}
 	}
@@ -155,13 +155,6 @@ func (r *Live) PlanUndo(s *fsm.State, prefix, within string) (changes []history.
 		return nil, &history.GoneError{Revision: r.Revision - 1, Keys: lost[:1], Count: len(lost)}
 	}
 	return changes, nil
-}
-
-func unlessDeleted(v *fsm.Value) *fsm.Value {
-	if v == nil || v.Deleted {
-		return nil
-	}
-	return v
 }
 
 // HeldValues returns the prefix of a running rollout above a key that holds consumers back, and how their values

@@ -9,6 +9,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
 
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/fsm"
 	doc "github.com/fencekv/fencekv/internal/text/document"
 )
@@ -49,7 +50,7 @@ func (d *document) findPart(state *fsm.State, top *outline) (found *part) {
 		}
 		// Go on only where it is certain that the keys under the name are the fields of one section.
 		field := at.field(name, d.work)
-		if e := state.Entry(folder + name); e != nil && !e.Now.Deleted || at.continuesName(name, field, d.work) {
+		if history.LiveEntry(state, folder+name) != nil || at.continuesName(name, field, d.work) {
 			break
 		}
 		at, folder = field.expand(false, d.work), folder+name+"/"
@@ -86,7 +87,7 @@ func (p *part) entries(state *fsm.State, prefix string) iter.Seq[*fsm.Entry] {
 		return state.TreeEntries(prefix)
 	}
 	return func(yield func(*fsm.Entry) bool) {
-		if e := state.Entry(prefix + p.field); e == nil || e.Now.Deleted || yield(e) {
+		if e := history.LiveEntry(state, prefix+p.field); e == nil || yield(e) {
 			state.TreeEntries(prefix + p.field + "/")(yield)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/fsm"
 	doc "github.com/fencekv/fencekv/internal/text/document"
 )
@@ -33,7 +34,7 @@ func (c *Checker) checkAsRead(work *budget, state *fsm.State, tree fsm.SchemaTre
 
 	// Keys that are older than their schema may break it already, which must not hold up other writes.
 	before := &document{prefix: tree.Prefix, part: settled.part, work: work, change: new(change)}
-	if old := state.Entry(tree.Schema); old != nil && !old.Now.Deleted {
+	if old := history.LiveEntry(state, tree.Schema); old != nil {
 		before.load(state)
 		if err := c.compareUnsettled(old, before); errors.Is(err, errBusy) { // an unusable schema excuses nothing
 			return &Error{Reason: Busy}

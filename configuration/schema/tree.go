@@ -11,6 +11,7 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/fsm"
 	doc "github.com/fencekv/fencekv/internal/text/document"
 )
@@ -247,7 +248,7 @@ func checkTreeLevel(state *fsm.State, key string) *Error {
 	if _, isTree := fsm.TreePattern(key); !isTree || state.Level() >= fsm.Level2 {
 		return nil
 	}
-	if e := state.Entry(key); e != nil && !e.Now.Deleted { // the schema of a key with this name
+	if history.LiveEntry(state, key) != nil { // the schema of a key with this name
 		return nil
 	}
 	return &Error{Reason: Unusable, Key: key, Detail: "a tree schema needs cluster level 2: upgrade every node, then run fencekv upgrade finalize"}
