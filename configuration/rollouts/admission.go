@@ -73,7 +73,7 @@ type Standing struct {
 func StandingOf(s *fsm.State, layer, consumer string) (standing Standing) {
 	for prefix := range recordedAround(s, layer) {
 		r := readStored(s, prefix)
-		standing.IsInRollout = standing.IsInRollout || r != nil && IsUnfinished(r.Phase)
+		standing.IsInRollout = standing.IsInRollout || r.isUnfinished()
 		if !r.holdsBack() {
 			continue
 		}

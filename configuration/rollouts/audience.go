@@ -31,8 +31,7 @@ func (sc *scope) addAudience(p *wire.StageProgress, all []judged) {
 			checks[j.service] = &wire.ServiceChecks{}
 		}
 		countCheck(checks[j.service], newest)
-		isHeldBack := sc.rollout.holdsBack() && !sc.rollout.hasAdmitted(newest)
-		if isHeldBack || j.unrelated && j.fails() {
+		if sc.rollout.excludes(newest) || j.failsAnyway() {
 			continue
 		}
 		admitted = append(admitted, newest)

@@ -23,7 +23,7 @@ type scope struct {
 
 func (f *Fleet) newScope(prefix string) *scope {
 	sc := &scope{Fleet: f, prefix: prefix, older: map[*service][]*comparison{}, stops: map[*service]*serviceStops{}}
-	if r := Read(f.s, prefix); r != nil && IsUnfinished(r.Phase) {
+	if r := Read(f.s, prefix); r.isUnfinished() {
 		sc.rollout = r
 	}
 	sc.works = sync.OnceValue(func() bool {
@@ -102,8 +102,8 @@ func (sc *scope) anyChanges(prefixes []string, test func(*changes) bool) bool {
 func (sc *scope) collect(i *instance, prefixes []string) facts {
 	f, p := sc.collectOwn(i), i.newest()
 	if p.end == running {
-		outdated := p.Revision > sc.s.Revision() || sc.anyChanges(prefixes, func(c *changes) bool { return c.since(p.Revision, p.Held...) })
-		outdated = outdated || i.service.restored && sc.isDiscarded(p.Revision)
+		lacksRestore := i.service.restored && sc.isDiscarded(p.Revision)
+		outdated := p.Revision > sc.s.Revision() || lacksRestore || sc.anyChanges(prefixes, func(c *changes) bool { return c.since(p.Revision, p.Held...) })
 		f.behind = outdated || sc.lacksHeld(p, prefixes)
 		f.heldBack = f.behind && !outdated && sc.rollout.holdsBack()
 	}
@@ -161,7 +161,8 @@ func (sc *scope) lacksHeld(p *process, prefixes []string) bool {
 		}
 		return sc.anyChanges(prefixes, func(c *changes) bool {
 			_, isCurrent := c.currentMs[revision]
-			return isCurrent && (p.State != wire.ConsumerRefused || c.newest == revision)
+			refusalCounts := p.State == wire.ConsumerRefused && c.newest != revision
+			return isCurrent && !refusalCounts
 		})
 	})
 }
@@ -175,10 +176,12 @@ func (sc *scope) relate(f *failureFacts, prefixes []string) *failureFacts {
 		f.beganWithChange = sc.isWatchedFailure(f)
 		return f
 	}
-	found := sc.examine(x)
-	isUnsure := sc.mayHaveChange(x.last)
-	f.hasChange = sc.concerns(prefixes) && (x.began.has(r.Revision) || x.latest.has(r.Revision) || isUnsure)
-	f.beganWithChange = x.began.has(r.Revision) || sc.isFailedCorrection(x) && !found.own || isUnsure && x.first == x.last && !x.reported
+	found, isUnsure := sc.examine(x), sc.mayHaveChange(x.last)
+	mayHaveGotIt := x.began.has(r.Revision) || x.latest.has(r.Revision) || isUnsure
+	f.hasChange = sc.concerns(prefixes) && mayHaveGotIt
+	// A canary can die before it reports that it has the change.
+	diedSilently := isUnsure && x.first == x.last && !x.reported
+	f.beganWithChange = x.began.has(r.Revision) || diedSilently || sc.isFailedCorrection(x)
 	f.otherSuspects = f.suspected && !slices.ContainsFunc(found.suspects, func(s suspect) bool { return s.value.Revision == r.Revision })
 	isWorse := x.first.hasDiedTrying() && x.instance.service.crashing == nil
 	f.explained = !isWorse && sc.hasOlderCause(x.instance.service, x.latest)
@@ -227,11 +230,12 @@ func (sc *scope) concerns(prefixes []string) bool {
 	return sc.rollout.Changes == 0 || sc.anyChanges(prefixes, func(c *changes) bool { return c.newest >= sc.rollout.Revision })
 }
 
-// isFailedCorrection reports whether it is the rollout's change that has replaced all that a failure began with.
+// isFailedCorrection reports whether it is the rollout's change that has replaced all that a failure began with. It is
+// false if the failure is the instance's own.
 func (sc *scope) isFailedCorrection(x *failure) bool {
 	found := sc.examine(x)
 	_, anyway := sc.past.areRewritten(found.earlier, x.latest.without(sc.rollout.Revision))
-	return found.renewed && !anyway
+	return found.renewed && !found.own && !anyway
 }
 
 // mayHaveChange reports whether a process may have died of the rollout's change, although no report says that it

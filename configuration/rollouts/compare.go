@@ -173,7 +173,9 @@ func (p *past) isUsedIn(key string, layers []string, in version) bool {
 	return IsUsed(key, layers, func(other string) bool { return p.existsIn(other, in) })
 }
 
-func (p *past) existsIn(key string, in version) bool { return history.Existing(p.valueIn(key, in)) != nil }
+func (p *past) existsIn(key string, in version) bool {
+	return history.Existing(p.valueIn(key, in)) != nil
+}
 
 // wasLeased reports whether a key that expires was written or deleted after a revision, and up to another.
 func (p *past) wasLeased(key string, after, upTo uint64) bool {

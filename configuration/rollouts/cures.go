@@ -146,7 +146,7 @@ func (sc *scope) hasEarlyCure(all []judged) bool {
 	checks := sc.compareChecks(all)
 	return slices.ContainsFunc(all, func(j judged) bool {
 		p, c := j.newest(), checks[j.service]
-		failsWithout := p.end == running && !p.version().has(sc.rollout.Revision) && (p.Sick || p.CheckFailure != "")
+		failsWithout := p.end == running && !p.version().has(sc.rollout.Revision) && p.hasFailingCheck()
 		return c.passesWith && !c.passesWithout && failsWithout && !sc.past.isSame(p.layers, p.lastHealthy(), p.version())
 	})
 }

@@ -32,6 +32,9 @@ type failure struct {
 // isSickness reports whether only health checks have failed.
 func (x *failure) isSickness() bool { return x.reported && !x.rejected && x.crashes == 0 }
 
+// isEstablished is false for a single silent crash, which may have been a deployment.
+func (x *failure) isEstablished() bool { return x.reported || x.crashes > 1 }
+
 // endsInARow counts its crashes, and the kills right before it.
 func (x *failure) endsInARow() int { return x.kills + x.crashes }
 
@@ -42,16 +45,16 @@ func (x *failure) probation() time.Duration {
 
 // noteFailure adds the newest process of an instance to its failures, if it has refused keys or crashed.
 func (f *Fleet) noteFailure(i *instance, p *process) {
-	refused := p.State == wire.ConsumerRefused || p.Failed != 0 && p.end != stopped && !p.hasDiedTrying()
-	if p.countsAsSick() { // the next process may continue that failure
-		refused = true
-	}
+	refusedEarlier := p.Failed != 0 && p.end != stopped && !p.hasDiedTrying()
+	// A sickness counts even after an orderly stop, because the next process may continue that failure.
+	refused := p.State == wire.ConsumerRefused || refusedEarlier || p.countsAsSick()
 	if !p.end.isCrash() && !refused {
 		return
 	}
 	began, latest := f.firstFailed(p), p.version()
-	if !p.end.isCrash() && p.State != wire.ConsumerRefused || latest.revision < began.revision {
-		latest = began // it is trying newer keys, or is back at older ones
+	triesNewerKeys := !p.end.isCrash() && p.State != wire.ConsumerRefused
+	if triesNewerKeys || latest.revision < began.revision { // it may also be back at older keys
+		latest = began
 	}
 	x := i.lastFailure()
 	if x != nil && !refused && f.countsApart(x, p) {
@@ -100,7 +103,7 @@ func (f *Fleet) traceRefusals(p *process) (first version, repeats []version) {
 		return first, nil
 	}
 	rejects, hasRefused := p.rejectsKeys(), false
-	for r := range p.reports(anyValue) {
+	for _, r := range p.history(anyValue) {
 		if r.State == wire.ConsumerHealthy && r.Failed == 0 {
 			break
 		}
@@ -131,10 +134,11 @@ func (f *Fleet) continues(x *failure, p *process, keys version) bool {
 	switch {
 	case isSame && x.crashes < 2: // how long it takes to crash is not known yet
 		return p.Running == 0 || p.lifetime(f.nowMs) < maxCrashInterval
-	case !isSame && x.crashes < 2 && !x.reported: // one kill must not excuse the next change
-		return false
+	case isSame:
+		return !f.hasRecovered(x, p)
 	}
-	return !f.hasRecovered(x, p) && (isSame || !f.wasCorrected(x, p, keys))
+	// One kill must not excuse the next change.
+	return x.isEstablished() && !f.hasRecovered(x, p) && !f.wasCorrected(x, p, keys)
 }
 
 // beginsAnew reports whether a process fails with a value that was undone during a failure, and is written again.
@@ -178,8 +182,7 @@ func (f *Fleet) killsBefore(x *failure, p *process, keys version) int {
 	if x == nil || !f.follows(x, p) || f.hasRecovered(x, p) {
 		return 0
 	}
-	wasKnown := x.reported || x.crashes > 1
-	if wasKnown && !f.past.isWrittenAgain(p.layers, x.latest, keys) {
+	if x.isEstablished() && !f.past.isWrittenAgain(p.layers, x.latest, keys) {
 		return 0
 	}
 	return x.endsInARow()
@@ -203,7 +206,8 @@ func (f *Fleet) wasCorrected(x *failure, p *process, keys version) bool {
 // hasRecovered reports whether a later process has come further than those of a failure.
 func (f *Fleet) hasRecovered(x *failure, p *process) bool {
 	mayBeLate := x.late || f.mayHaveSkippedTrying(x.last)
-	return p.Running != 0 && (!mayBeLate || p.livedUntilMs(f.nowMs)-p.startMs >= x.probation().Milliseconds())
+	isOnProbation := mayBeLate && p.livedUntilMs(f.nowMs)-p.startMs < x.probation().Milliseconds()
+	return p.Running != 0 && !isOnProbation
 }
 
 // isOver reports whether a failure, which may be nil, is a matter of the past.
@@ -221,7 +225,7 @@ func (f *Fleet) isOver(x *failure) bool {
 
 // isAcute reports whether a failure, which may be nil, shows that a report of health proves little at present.
 func (f *Fleet) isAcute(x *failure) bool {
-	return !f.isOver(x) && x.late && (x.reported || x.crashes > 1) && !f.isStale(x)
+	return !f.isOver(x) && x.late && x.isEstablished() && !f.isStale(x)
 }
 
 // isStale reports whether the last crash is too long ago to expect a restart.

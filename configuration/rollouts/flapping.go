@@ -104,7 +104,7 @@ func (sc *scope) hasFlappedWithChange(i *instance) bool {
 		if !p.version().has(change) || !p.hasTried(change) {
 			continue
 		}
-		for r := range p.reports(mayFlap) {
+		for _, r := range p.history(mayFlap) {
 			isTried := r.Tried == nil || newVersion(r.Tried.Revision, r.Tried.Held).has(change)
 			if flaps(r) && isTried && newVersion(r.Revision, r.Held).has(change) {
 				return true
@@ -119,7 +119,7 @@ func (sc *scope) hasFlappedWithChange(i *instance) bool {
 func (sc *scope) failedChecksBefore(i *instance) bool {
 	change := sc.rollout.Revision
 	for _, p := range slices.Backward(i.processes) {
-		for r := range p.reports(anyValue) {
+		for _, r := range p.history(anyValue) {
 			keys := newVersion(r.Revision, r.Held)
 			if r.State != wire.ConsumerTrying && !keys.has(change) && !sc.past.wasUndone(p.layers, keys, change) {
 				return r.Sick || flaps(r)

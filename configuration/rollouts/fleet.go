@@ -175,7 +175,7 @@ func (f *Fleet) survived(s *service, d time.Duration) version {
 // survivedBy is survived for one process.
 func (f *Fleet) survivedBy(p *process, d time.Duration) version {
 	upToMs := p.livedUntilMs(f.nowMs) - d.Milliseconds()
-	for r := range p.reports(func(v *fsm.Value) bool { return v.WallMs <= upToMs }) {
+	for _, r := range p.history(func(v *fsm.Value) bool { return v.WallMs <= upToMs }) {
 		if r.Running <= f.s.Revision() {
 			return newVersion(r.Running, r.RunningHeld)
 		}
@@ -211,7 +211,7 @@ func (f *Fleet) refusedChanges() map[uint64]bool {
 		if p == nil {
 			continue
 		}
-		for r := range p.reports(mayHaveFailed) {
+		for _, r := range p.history(mayHaveFailed) {
 			if r.Failed == 0 || r.Running == 0 {
 				continue
 			}
@@ -246,7 +246,7 @@ func (f *Fleet) unfinishedAround(layers ...string) (all []*rollout) {
 		found, known := f.rollouts[layer]
 		if !known {
 			for prefix := range recordedAround(f.s, layer) {
-				if r := Read(f.s, prefix); r != nil && IsUnfinished(r.Phase) {
+				if r := Read(f.s, prefix); r.isUnfinished() {
 					isDriven := IsUnderWay(r.Phase) || r.IsOrphan(f.s, prefix, time.UnixMilli(f.nowMs))
 					found = append(found, &rollout{r, prefix, isDriven})
 				}

@@ -29,10 +29,7 @@ func (sc *scope) findHeldBack(all []judged, isStuck bool) *wire.HeldBack {
 
 // isHeldBack reports whether the stages of this prefix, or of another one, keep a change from a process.
 func (sc *scope) isHeldBack(p *process) bool {
-	if len(p.Held) > 0 {
-		return true
-	}
-	return sc.rollout.holdsBack() && !sc.rollout.hasAdmitted(p) // it has not reported since the change
+	return len(p.Held) > 0 || sc.rollout.excludes(p) // it may not have reported since the change
 }
 
 // checkResults has the results of one service's health checks, with and without the change of a rollout.

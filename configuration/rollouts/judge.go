@@ -62,6 +62,14 @@ type verdict struct {
 
 func (v verdict) fails() bool { return v.state == wire.ConsumerRefused || v.state == wire.ConsumerLost }
 
+// failsAnyway reports whether the instance fails, and the unfinished rollout is not to blame.
+func (v verdict) failsAnyway() bool { return v.unrelated && v.fails() }
+
+// isPending reports whether the instance has yet to report a result for the newest keys.
+func (v verdict) isPending() bool {
+	return v.state == wire.ConsumerTrying || v.state == wire.ConsumerWaiting
+}
+
 // judge decides the state of an instance. Status, stages, advice and metrics all follow from it.
 func judge(f *facts) verdict {
 	for _, crash := range f.crashes {
@@ -77,14 +85,15 @@ func judge(f *facts) verdict {
 		v.failure = f.open.failure
 	}
 	v.unrelated = f.rollout && v.state != wire.ConsumerHealthy && f.isKnownToFail() && !f.open.blamesRollout()
-	v.spared = v.unrelated && v.fails() && f.open.followsChange()
-	v.untouched = f.untouched && (v.state == wire.ConsumerTrying || v.state == wire.ConsumerWaiting)
+	v.spared = v.failsAnyway() && f.open.followsChange()
+	v.untouched = f.untouched && v.isPending()
 	return v
 }
 
 func (f *facts) stateIfRunning() string {
+	willGetOtherKeys := f.behind && !f.heldBack
 	switch {
-	case f.isCrashLoop() && f.sameKeys && (!f.behind || f.heldBack):
+	case f.isCrashLoop() && f.sameKeys && !willGetOtherKeys:
 		return wire.ConsumerRefused
 	case f.behind:
 		return wire.ConsumerWaiting
@@ -100,7 +109,7 @@ func (f *facts) stateIfEnded() string {
 	switch {
 	case f.end == stopped:
 		return ""
-	case f.missed && (f.isCrashLoop() && !f.stale || f.wouldFailAgain()):
+	case f.missed && f.wouldFailAgain():
 		return wire.ConsumerLost
 	case f.endedInRollout:
 		return wire.ConsumerGone
@@ -121,18 +130,25 @@ func (f *facts) isKnownToFail() bool { return f.isCrashLoop() || f.open != nil &
 
 // isOnProbation reports whether a process that says that it is healthy may crash like the one before it.
 func (f *facts) isOnProbation() bool {
-	return f.mayBeDead || f.isCrashLoop() || f.isKnownToFail() && f.open.late && (f.sameKeys || f.open.suspected && !f.someMended)
+	crashedLate := f.isKnownToFail() && f.open.late
+	keepsKeys := crashedLate && f.sameKeys
+	keepsSuspects := crashedLate && f.open.suspected && !f.someMended
+	return f.mayBeDead || f.isCrashLoop() || keepsKeys || keepsSuspects
 }
 
-// wouldFailAgain reports whether the keys in the store are a likely reason why an instance stays down.
+// wouldFailAgain reports whether an instance is between two crashes, or stays down because of the keys in the store.
 func (f *facts) wouldFailAgain() bool {
+	exitedRefusing := f.end == exited && f.said == wire.ConsumerRefused
 	switch {
-	case f.othersWork || !f.isCrashLoop() && (f.end != exited || f.said != wire.ConsumerRefused):
+	case f.isCrashLoop() && !f.stale:
+		return true
+	case !f.isCrashLoop() && !exitedRefusing, f.othersWork:
 		return false
 	case f.open.suspected:
 		return !f.someMended
 	}
-	return f.sameKeys && (!f.open.late || f.open.restored) && !f.prefixWorks
+	keysHaveWorked := f.open.late && !f.open.restored
+	return f.sameKeys && !keysHaveWorked && !f.prefixWorks
 }
 
 // mayBeMeant reports whether nothing speaks against deployments as the reason for repeated crashes.

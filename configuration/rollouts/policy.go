@@ -10,13 +10,7 @@ func (r *Live) Policy() records.Policy {
 	return r.Record.Policy()
 }
 
-// endFacts is what is known about a process that has ended on trial.
-type endFacts struct {
-	orderly  bool // it has said that it stops
-	repeated bool // another process has ended in its place before
-}
-
-// endCase is what such an end means.
+// endCase is what it means that a process has ended on trial.
 type endCase int
 
 const (
@@ -25,12 +19,13 @@ const (
 	allowedStop                // the bake continues, while the service has a healthy process
 )
 
-// judgeEnd is for a records.SurvivorTrial. In a single trial, each end is final.
-func judgeEnd(f endFacts) endCase {
+// judgeEnd takes an instance's ends on trial, and returns the case of one. It is for a records.SurvivorTrial. In a
+// single trial, each end is final.
+func (r *Live) judgeEnd(ends []*process, n int) endCase {
 	switch {
-	case f.orderly:
+	case ends[n].end == stopped:
 		return allowedStop
-	case f.repeated:
+	case n > 0, r.isSuccessor(ends[n]): // another process has ended in its place before
 		return finalEnd
 	}
 	return firstEnd

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -86,13 +87,10 @@ func readProcess(s *fsm.State, e *fsm.Entry, nowMs int64) *process {
 }
 
 func lastReport(e *fsm.Entry) *fsm.Value {
-	switch {
-	case !e.Now.Deleted:
-		return e.Now
-	case len(e.Earlier) == 0 || e.Earlier[0].Deleted:
-		return nil
+	if e.Now.Deleted && len(e.Earlier) > 0 {
+		return history.Existing(e.Earlier[0])
 	}
-	return e.Earlier[0]
+	return history.Existing(e.Now)
 }
 
 func oldestValue(e *fsm.Entry) *fsm.Value {
@@ -145,7 +143,7 @@ func (p *process) isUncured() bool {
 		return p.Sick
 	}
 	checkFails := false
-	for r := range p.reports(anyValue) {
+	for _, r := range p.history(anyValue) {
 		if r.State != wire.ConsumerTrying {
 			return r.Sick
 		}
@@ -153,6 +151,9 @@ func (p *process) isUncured() bool {
 	}
 	return checkFails // the reports of failed checks have pushed the sickness out of the history
 }
+
+// hasFailingCheck reports whether its last report says that its health check has failed.
+func (p *process) hasFailingCheck() bool { return p.Sick || p.CheckFailure != "" }
 
 // isPassing reports whether it runs, and its latest health check is known to have passed. It may be trying newer keys.
 func (p *process) isPassing() bool {
@@ -211,7 +212,8 @@ func (p *process) isAbsent() bool { return p.end != running || p.overdue }
 
 // earliestEndMs returns a time before which the process was still alive, even if there was an election.
 func (p *process) earliestEndMs() int64 {
-	if p.said == nil || p.end != expired && !p.overdue {
+	fellSilent := p.end == expired || p.overdue
+	if p.said == nil || !fellSilent {
 		return p.seenMs
 	}
 	return max(p.seenMs-electionDelay.Milliseconds(), p.said.WallMs)
@@ -247,18 +249,7 @@ func (p *process) hasDiedTrying() bool {
 
 func anyValue(*fsm.Value) bool { return true }
 
-// reports yields those of its kept reports whose values are wanted, the newest first.
-func (p *process) reports(wanted func(*fsm.Value) bool) iter.Seq[*wire.ConsumerReport] {
-	return func(yield func(*wire.ConsumerReport) bool) {
-		for _, r := range p.history(wanted) {
-			if !yield(r) {
-				return
-			}
-		}
-	}
-}
-
-// history is like reports, and also yields the value that holds each one.
+// history yields those of its kept values that are wanted, each with its report, the newest first.
 func (p *process) history(wanted func(*fsm.Value) bool) iter.Seq2[*fsm.Value, *wire.ConsumerReport] {
 	return func(yield func(*fsm.Value, *wire.ConsumerReport) bool) {
 		for _, v := range append([]*fsm.Value{p.entry.Now}, p.entry.Earlier...) {

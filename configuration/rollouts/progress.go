@@ -154,13 +154,14 @@ func (sc *scope) countStage(p *wire.StageProgress, consumers []judged, places []
 			case process.hasStoppedWell() && hasChange && process.hasTried(change) && sc.needsPlaces(j.service):
 				c.spent++
 			case process.end != running: // if the change is to blame, the rollout fails anyway
-				c.failing = c.failing || hasChange && (process.end.isCrash() || process.Sick)
+				endedBadly := hasChange && !process.hasStoppedWell()
+				c.failing = c.failing || endedBadly
 				if process.hasEndedSince(st.Chosen + 1) {
 					freed++
 				}
-			case isNewest && j.unrelated && j.fails():
-				c.failing = c.failing || hasChange
-				c.sick = c.sick || hasChange && process.Sick && process.hasTried(change)
+			case isNewest && j.failsAnyway():
+				staysSick := hasChange && process.Sick && process.hasTried(change)
+				c.failing, c.sick = c.failing || hasChange, c.sick || staysSick
 				p.Unaffected++
 			case isNewest && j.state == wire.ConsumerHealthy && !process.hasTried(change):
 				c.working = c.working || process.showsServiceWorks()
@@ -208,7 +209,7 @@ func (sc *scope) isBlocked(all []judged) bool {
 		case j.unrelated || j.state == wire.ConsumerHealthy || !sc.concerns(j.prefixes):
 			return false
 		case j.state == wire.ConsumerWaiting && !p.version().has(r.Revision):
-			return !failing[p.home] && (!r.holdsBack() || r.hasAdmitted(p))
+			return !failing[p.home] && !r.excludes(p)
 		}
 		return p.version().has(r.Revision) && (p.end == running || !j.service.working.has(r.Revision))
 	})

@@ -81,7 +81,8 @@ func (i *instance) isRecoveringFrom(past *past, u undoneChange) bool {
 	}
 	f := i.collectRecovery(past, u)
 	staysSick := f.harmed && p.checksItself()
-	return f.workedBefore && !f.recovered && (!f.hasResult || staysSick)
+	mayRecover := !f.hasResult || staysSick
+	return f.workedBefore && !f.recovered && mayRecover
 }
 
 // collectRecovery reads the reports back to the last one before the change.
@@ -89,18 +90,20 @@ func (i *instance) collectRecovery(past *past, u undoneChange) (f recoveryFacts)
 	var hadChange bool
 	for _, p := range slices.Backward(i.processes) {
 		var oldest *wire.ConsumerReport
-		for r := range p.reports(anyValue) {
+		for _, r := range p.history(anyValue) {
 			isHealthy := r.State == wire.ConsumerHealthy
 			switch keys := newVersion(r.Revision, r.Held); {
 			case keys.revision >= u.undo:
 				f.hasResult = f.hasResult || r.State != wire.ConsumerTrying
 				f.recovered = f.recovered || isHealthy
 			case keys.has(u.change):
-				f.harmed = f.harmed || !hadChange && (!isHealthy || p.end.isCrash())
+				if !hadChange { // this is its last report with the change
+					f.harmed = !isHealthy || p.end.isCrash()
+				}
 				hadChange, oldest = true, r
 			default:
-				wasFailing := r.Failed != 0 || !isHealthy && r.CheckFailure != ""
-				f.workedBefore = hadChange && r.Running != 0 && !wasFailing
+				failedCheck := !isHealthy && r.CheckFailure != ""
+				f.workedBefore = hadChange && r.Running != 0 && r.Failed == 0 && !failedCheck
 				return f
 			}
 		}
@@ -120,7 +123,8 @@ func (i *instance) seemsToHaveWorked(past *past, oldest *wire.ConsumerReport, ch
 	if passed.has(change) {
 		return slices.ContainsFunc(i.service.instances, func(other *instance) bool { return other != i && other.newest().isPassing() })
 	}
-	return past.covers(i.newest().layers, passed, newVersion(change-1, oldest.Held)) && (oldest.Failed == 0 || oldest.Failed >= change)
+	failedBefore := oldest.Failed != 0 && oldest.Failed < change
+	return !failedBefore && past.covers(i.newest().layers, passed, newVersion(change-1, oldest.Held))
 }
 
 // isWrittenAgain reports whether a rollback has replaced a value of some keys, and later keys have that value again.

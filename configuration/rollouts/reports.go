@@ -97,7 +97,7 @@ func mayHaveFailed(v *fsm.Value) bool {
 func (f *Fleet) healthyVersions(p *process) []version {
 	values := append([]*fsm.Value{p.entry.Now}, p.entry.Earlier...)
 	return decodeOnce(f.s, slotID{key: p.entry.Key, history: true}, values, func() (healthy []version, size int) {
-		for r := range p.reports(anyValue) {
+		for _, r := range p.history(anyValue) {
 			if r.Running != 0 {
 				healthy = append(healthy, newVersion(r.Running, r.RunningHeld))
 				size += 8 * cap(r.RunningHeld)

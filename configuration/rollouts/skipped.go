@@ -70,7 +70,7 @@ func (f *Fleet) mayHaveSkippedTrying(p *process) bool {
 func (f *Fleet) wasInRollout(layers []string, at uint64) bool {
 	for _, layer := range layers {
 		for prefix := range recordedAround(f.s, layer) {
-			if r := f.storedAt(prefix, at); r != nil && IsUnfinished(r.Phase) {
+			if f.storedAt(prefix, at).isUnfinished() {
 				return true
 			}
 		}

@@ -26,10 +26,14 @@ func (r *Live) describeStage() *wire.Stage {
 	return stage
 }
 
+// isUnfinished is false if r is nil.
+func (r *Live) isUnfinished() bool { return r != nil && IsUnfinished(r.Phase) }
+
 // holdsBack reports whether the rollout is unfinished, and its last stage is not open yet.
-func (r *Live) holdsBack() bool {
-	return r != nil && IsUnfinished(r.Phase) && r.HasStagesLeft()
-}
+func (r *Live) holdsBack() bool { return r.isUnfinished() && r.HasStagesLeft() }
+
+// excludes reports whether a process, which may have ended, belongs to a stage that is not open yet.
+func (r *Live) excludes(p *process) bool { return r.holdsBack() && !r.hasAdmitted(p) }
 
 // admits reports whether the consumer of a report, which may be nil, gets the change of the rollout of prefix.
 func (r *Live) admits(s *fsm.State, prefix string, report *fsm.Entry) bool {

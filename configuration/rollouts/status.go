@@ -57,23 +57,22 @@ type row struct {
 func (sc *scope) rowsOf(all []judged) []*row {
 	var rows []*row
 	for n := range all {
-		if all[n].state != "" {
-			rows = append(rows, sc.rowOf(&all[n], n))
+		j := &all[n]
+		if j.state == "" {
+			continue
 		}
+		r := &row{judged: j, scope: sc, process: j.newest(), order: n}
+		if j.failure != nil {
+			r.process = j.failure.last
+		}
+		rows = append(rows, r)
 	}
 	advances := slices.ContainsFunc(rows, sc.isAdvance)
-	for _, r := range rows { // a large fleet takes its turns for hours
-		r.lagging = sc.isOverdue(r) && (!advances || r.state != wire.ConsumerWaiting)
+	for _, r := range rows {
+		awaitsTurn := advances && r.state == wire.ConsumerWaiting // a large fleet takes its turns for hours
+		r.lagging = sc.isOverdue(r) && !awaitsTurn
 	}
 	return rows
-}
-
-func (sc *scope) rowOf(j *judged, order int) *row {
-	r := &row{judged: j, scope: sc, process: j.newest(), order: order}
-	if j.failure != nil {
-		r.process = j.failure.last
-	}
-	return r
 }
 
 func (r *row) isRestarted() bool { return r.process != r.newest() && r.newest().end == running }
@@ -170,7 +169,7 @@ func count(rows []*row) (c wire.ConsumerCounts) {
 		if r.isRestarted() && r.state == wire.ConsumerLost {
 			c.Restarted++
 		}
-		if r.unrelated && r.fails() {
+		if r.failsAnyway() {
 			c.Unrelated++
 		}
 		if r.untouched {
@@ -213,10 +212,10 @@ func changeState(status *wire.RolloutStatus) string {
 
 // isOverdue reports whether a consumer has been trying or waiting for longer than MaxLag.
 func (sc *scope) isOverdue(r *row) bool {
-	if r.state == wire.ConsumerHealthy || !sc.isLongAgo(r.process.advancedAtMs()) {
+	if !r.isPending() || !sc.isLongAgo(r.process.advancedAtMs()) {
 		return false
 	}
-	return r.state == wire.ConsumerTrying || r.state == wire.ConsumerWaiting && sc.anyChanges(r.prefixes, func(c *changes) bool {
+	return r.state == wire.ConsumerTrying || sc.anyChanges(r.prefixes, func(c *changes) bool {
 		first := c.firstAfter(r.process.Revision)
 		return first != 0 && sc.isLongAgo(first)
 	})
@@ -226,8 +225,9 @@ func (sc *scope) isOverdue(r *row) bool {
 // lately, a healthy one doesn't, because it may only have followed that change.
 func (sc *scope) isAdvance(r *row) bool {
 	change := sc.changesUnder(sc.prefix).ofTree
-	return !sc.isLongAgo(r.process.advancedAtMs()) &&
-		(r.state == wire.ConsumerTrying || r.state == wire.ConsumerHealthy && change != nil && sc.isLongAgo(change.WallMs))
+	hasHadTurn := r.state == wire.ConsumerHealthy && change != nil && sc.isLongAgo(change.WallMs)
+	takesTurns := r.state == wire.ConsumerTrying || hasHadTurn
+	return takesTurns && !sc.isLongAgo(r.process.advancedAtMs())
 }
 
 func (sc *scope) isLongAgo(wallMs int64) bool { return sc.nowMs-wallMs > MaxLag.Milliseconds() }

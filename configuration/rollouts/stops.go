@@ -221,11 +221,7 @@ func (sc *scope) addSurvivors(p *wire.StageProgress, all []judged) {
 
 // isStartingWorker reports whether an instance counts for wire.Survivors.Starting.
 func (sc *scope) isStartingWorker(j judged) bool {
-	p, r := j.newest(), sc.rollout
-	if r.holdsBack() && !r.hasAdmitted(p) {
-		return false
-	}
-	return sc.stopsOf(j.service).addsUp && j.state == wire.ConsumerTrying && sc.isNew(p)
+	return !sc.rollout.excludes(j.newest()) && sc.stopsOf(j.service).addsUp && j.state == wire.ConsumerTrying && sc.isNew(j.newest())
 }
 
 // healthySpan is for a process that has been healthy with the change.

@@ -54,19 +54,29 @@ func (f *Fleet) examine(x *failure) *finding {
 		x.finding = f.examineByTime(x)
 	default:
 		x.finding = f.examineByReports(x)
-		// The health that has cleared its keys may be that of processes which crashed right afterwards.
-		isRefuted := x.crashes > 1 && (x.late || x.instance.service.crashing != nil)
-		if x.finding.doubt == whySameKeys && (isRefuted || (isLate || f.withdrawsRestored(x)) && x.reported) {
+		if x.finding.doubt == whySameKeys && f.refutesHealth(x, isLate) {
 			x.finding = f.examineByTime(x)
 		}
 	}
 	if x.finding.doubt == "" && x.crashes > 0 && x.finding.hasOnlyLaterSuspects() { // nothing shows that older keys would work
 		x.finding.doubt = whyBeganBefore
 	}
-	if (x.finding.doubt == whyNeverHealthy || x.finding.doubt == whyNeverStable) && f.isRestored(x.first.layers, x.began.revision) {
+	lacksGoodKeys := x.finding.doubt == whyNeverHealthy || x.finding.doubt == whyNeverStable
+	if lacksGoodKeys && f.isRestored(x.first.layers, x.began.revision) {
 		x.finding.doubt = whyRestored // it has ended all earlier reports
 	}
 	return x.finding
+}
+
+// refutesHealth reports whether the health that has cleared the keys of a failure may be that of processes which
+// crashed right afterwards. beganLate says that its first process did so.
+func (f *Fleet) refutesHealth(x *failure, beganLate bool) bool {
+	crashesLate := x.late || x.instance.service.crashing != nil
+	if x.crashes > 1 && crashesLate {
+		return true
+	}
+	withdrawsHealth := beganLate || f.withdrawsRestored(x)
+	return withdrawsHealth && x.reported
 }
 
 // followsLateCrash reports whether an instance fails after it was healthy, as another one of its service has done

@@ -106,15 +106,10 @@ func (sc *scope) wasOnTrial(p *process, prefixes []string) bool {
 	return p.end != stopped && sc.mayHaveChange(p)
 }
 
-// collectEnd returns the facts about one of an instance's ends on trial.
-func (sc *scope) collectEnd(ends []*process, n int) endFacts {
-	return endFacts{orderly: ends[n].end == stopped, repeated: n > 0 || sc.rollout.isSuccessor(ends[n])}
-}
-
 // findFinalEnd returns the first of an instance's ends on trial that counts against the change, or nil.
 func (sc *scope) findFinalEnd(ends []*process) *process {
 	for n, p := range ends {
-		if judgeEnd(sc.collectEnd(ends, n)) == finalEnd {
+		if sc.rollout.judgeEnd(ends, n) == finalEnd {
 			return p
 		}
 	}
@@ -143,8 +138,7 @@ func (sc *scope) findPlaces(p *wire.StageProgress, all []judged) (places []place
 			if sc.isOutsideStages(ended) {
 				continue
 			}
-			meaning := judgeEnd(sc.collectEnd(ends, n))
-			places = append(places, place{judged: j, ended: ended, meaning: meaning, id: ended.entry.CreateRevision})
+			places = append(places, place{judged: j, ended: ended, meaning: sc.rollout.judgeEnd(ends, n), id: ended.entry.CreateRevision})
 		}
 	}
 	places = sc.mergePlaces(p, places)
@@ -156,8 +150,7 @@ func (sc *scope) findPlaces(p *wire.StageProgress, all []judged) (places []place
 
 // isOutsideStages reports whether a process had the change only because it could not start without it.
 func (sc *scope) isOutsideStages(p *process) bool {
-	r := sc.rollout
-	return r.holdsBack() && !r.hasAdmitted(p) && r.admitsStarter(sc.s, sc.prefix, p.entry)
+	return sc.rollout.excludes(p) && sc.rollout.admitsStarter(sc.s, sc.prefix, p.entry)
 }
 
 // missesSuccessor reports whether the report of a successor has expired and returned, or was forgotten. A restore
@@ -209,7 +202,6 @@ func (sc *scope) fillPlaces(p *wire.StageProgress, places []place, cohorts []*co
 			}
 			continue
 		}
-		p.Trials.BakeFrom = max(p.Trials.BakeFrom, pl.ended.entry.Now.Revision)
 		if isAdmitted[pl.newest()] {
 			p.Trials.BakeFrom = max(p.Trials.BakeFrom, pl.newest().entry.CreateRevision)
 		} else if !t.taken[pl.id] {

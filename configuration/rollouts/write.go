@@ -57,9 +57,7 @@ type receiver struct {
 	works bool // it has been healthy with the write
 }
 
-func (c receiver) failsCheck() bool {
-	return c.got && c.end == running && (c.Sick || c.CheckFailure != "")
-}
+func (c receiver) failsCheck() bool { return c.got && c.end == running && c.hasFailingCheck() }
 
 // rejects reports whether it has refused keys with the write, or has ended with them.
 func (c receiver) rejects() bool {
@@ -247,7 +245,8 @@ func (w *spread) sortCanaries() (trying, failed, blocking []wire.Canary) {
 		case c.HasFailed():
 			blocking = append(blocking, c)
 			isFinal := c.State == wire.ConsumerLost || w.hasFailedWithIt(c) // or it gets this write, which may be the correction
-			isBlocked = isBlocked || c.Second || c.Restored && isFinal
+			restoreHasFailed := c.Restored && isFinal
+			isBlocked = isBlocked || c.Second || restoreHasFailed
 		}
 	}
 	// The first canary may fail with a correction only because of its other keys.
