@@ -93,7 +93,11 @@ func (b *backlog) releaseWithoutCanary(s *fsm.State) {
 		e := s.Entry(k.key)
 		for _, write := range k.after(b.released) {
 			value, _ := s.TreeValueAt(e, write)
-			if history.IsUrgent(value) || b.done.has(write) || write <= accepted[k.layer] || b.Down && !b.isTried(write) {
+			isForced := history.IsUrgent(value) || write <= accepted[k.layer]
+			passedRollout := b.done.has(write)
+			// A service that is down has nothing to lose, unless a canary already tries the write.
+			mayEndOutage := b.Down && !b.isTried(write)
+			if isForced || passedRollout || mayEndOutage {
 				exempt = append(exempt, write)
 			}
 		}

@@ -162,16 +162,16 @@ func (k *Keeper) plan(s *fsm.State, service Service, members []*member, added ma
 		added[service.sender]++
 	}
 	k.Index.advance(s, r, withCanaries(s, r, members), clock{now, k.Since})
-	if r.IdleMs != 0 && now.Sub(time.UnixMilli(r.IdleMs)) >= keepIdleFor && !r.hasFailure() {
+	if r.isShutDown(now) && !r.hasFailure() {
 		return u, true
 	}
 	a.after = max(r.Released.complete(), history.LastRestore(s))
 	if len(r.Trials) > 0 && r.IdleMs == 0 {
 		a.dueAt = now.Add(watchInterval)
 	}
-	value := r.encode()
+	value, needsReports := r.encode(), len(r.Trials) > 0 || u.If == 0
 	switch {
-	case reporter != nil && (len(r.Trials) > 0 || u.If == 0) && refusesReports(s, service.reports()+reporter.id):
+	case reporter != nil && needsReports && refusesReports(s, service.reports()+reporter.id):
 		a.refuse(errReportsRefused, now) // no canary could say that it has passed
 	case len(value) > fsm.MaxKeptRecordBytes:
 		a.refuse(errTooLarge, now)

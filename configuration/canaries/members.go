@@ -90,26 +90,30 @@ func (m *member) hasPassedWith(write uint64) bool {
 	return write <= m.Running && m.Running <= m.written && !slices.Contains(m.RunningHeld, write)
 }
 
+func (m *member) hasCrashed() bool { return m.hasEnded && !m.isOrderly }
+
 // lastCrashOf returns the revision of the newest report of a process that has crashed, or 0.
 func lastCrashOf(members []*member) (revision uint64) {
 	for _, m := range members {
-		if m.hasEnded && !m.isOrderly {
+		if m.hasCrashed() {
 			revision = max(revision, m.written)
 		}
 	}
 	return revision
 }
 
-// canTry is false for a parent that leaves the check to its children. It waits like the others, and proves nothing.
-func (m *member) canTry() bool { return !m.OnlyForks }
+// canTry is false for nil, and for a parent that leaves the check to its children. That waits too, and proves nothing.
+func (m *member) canTry() bool { return m != nil && !m.OnlyForks }
 
 func (m *member) isHealthy() bool { return m.canTry() && m.State == wire.ConsumerHealthy }
 
-func (m *member) refusesValues() bool { return m.State == wire.ConsumerRefused && !m.Sick }
+// refusesValues is false for a sickness, and if m is nil.
+func (m *member) refusesValues() bool { return m != nil && m.State == wire.ConsumerRefused && !m.Sick }
 
 // fails reports whether anything speaks against the keys that it has. A failed check may only be a slow start.
 func (m *member) fails() bool {
-	return m.State == wire.ConsumerRefused || m.State == wire.ConsumerTrying && m.CheckFailure != ""
+	failsCheck := m.State == wire.ConsumerTrying && m.CheckFailure != ""
+	return m.State == wire.ConsumerRefused || failsCheck
 }
 
 // failedBefore reports whether its failure is older than a write, and so says nothing about that.

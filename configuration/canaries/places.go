@@ -110,10 +110,10 @@ func (n *round) watch(place int) {
 	case !hasBegun:
 		n.addLaterWrites(place)
 		if t.Failure == nil && n.hasPassed(beginWithin, t.SinceMs) {
-			n.replace(place, nil)
+			n.replace(place, anyone)
 		}
 	case t.Failure == nil:
-		if n.hasPassed(acceptWithin, max(t.SinceMs, m.writtenMs)) && !n.replace(place, nil) {
+		if n.hasPassed(acceptWithin, max(t.SinceMs, m.writtenMs)) && !n.replace(place, anyone) {
 			n.fail(t, false, true)
 		}
 	case !fails: // it is still busy with the last writes
@@ -211,7 +211,7 @@ func (n *round) fillPlace(place int, last *member) {
 	case successor != nil:
 		n.give(place, successor)
 	case t.Failure != nil && t.Failure.IsReported:
-	case n.replace(place, nil):
+	case n.replace(place, anyone):
 	case t.Failure == nil && len(n.running) == 0: // a short job has ended, so the next one gets the writes
 		t.Values = nil
 	default:
@@ -220,7 +220,7 @@ func (n *round) fillPlace(place int, last *member) {
 }
 
 // replace gives a place to a running instance, which happens only once. A deadly value would otherwise kill one after
-// another. mayTake may be nil.
+// another.
 func (n *round) replace(place int, mayTake func(*member) bool) bool {
 	if n.Replaced {
 		return false
@@ -248,7 +248,7 @@ func (n *round) beginTrials() {
 	if len(n.Trials) > 0 || len(n.unreleased(n.s, values)) == 0 {
 		return
 	}
-	m := n.choose(nil)
+	m := n.choose(anyone)
 	if m == nil {
 		return
 	}
@@ -275,7 +275,7 @@ func (n *round) beginSecond(self *member) bool {
 	if len(writes) == 0 {
 		return false
 	}
-	m := n.choose(nil)
+	m := n.choose(anyone)
 	if m == nil && self != nil && slices.ContainsFunc(writes, first.Values.has) { // they have not corrected its failure
 		m, first.Rests = self, true
 	}
@@ -286,14 +286,14 @@ func (n *round) beginSecond(self *member) bool {
 	return m == self
 }
 
-// choose returns the best instance that has no place, or nil. mayTake may be nil.
+// choose returns the best instance that has no place, or nil.
 func (n *round) choose(mayTake func(*member) bool) (best *member) {
 	// A second canary must not have the failed writes, and a first one is better off having them already.
 	isFirst := len(n.Trials) == 0
 	lastCrash := lastCrashOf(n.members) // a machine in a crash loop always has the youngest process
 	var bestFlaws []bool
 	for _, m := range n.running {
-		if n.trialOf(m.id) != nil || mayTake != nil && !mayTake(m) {
+		if n.trialOf(m.id) != nil || !mayTake(m) {
 			continue
 		}
 		flaws := []bool{
@@ -306,6 +306,8 @@ func (n *round) choose(mayTake func(*member) bool) (best *member) {
 	}
 	return best
 }
+
+func anyone(*member) bool { return true }
 
 // compareBools puts false first.
 func compareBools(a, b bool) int {

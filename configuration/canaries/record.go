@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"slices"
+	"time"
 
 	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/fsm"
@@ -76,6 +77,8 @@ func (f *failure) suspects(key string) bool {
 	return f != nil && (len(f.Keys) == 0 || slices.Contains(f.Keys, markOf(key)))
 }
 
+func (f *failure) isCertain() bool { return f != nil && f.IsCertain }
+
 // suspects reports whether a failed write may be one of key.
 func (r *record) suspects(key string) bool {
 	return slices.ContainsFunc(r.Trials, func(t trial) bool { return t.Failure.suspects(key) })
@@ -83,6 +86,11 @@ func (r *record) suspects(key string) bool {
 
 func (r *record) hasFailure() bool {
 	return slices.ContainsFunc(r.Trials, func(t trial) bool { return t.Failure != nil })
+}
+
+// isShutDown reports whether no instance of the service has run for keepIdleFor.
+func (r *record) isShutDown(now time.Time) bool {
+	return r.IdleMs != 0 && now.Sub(time.UnixMilli(r.IdleMs)) >= keepIdleFor
 }
 
 // These spare decoding most records.
@@ -129,4 +137,3 @@ func readRecord(s *fsm.State, e *fsm.Entry) *record {
 	}
 	return decodeRecord(e)
 }
-

@@ -68,14 +68,16 @@ func (b *backlog) grant(s *fsm.State, corrected version) {
 	var failedUpTo uint64
 	isTried := false
 	for _, t := range b.Trials {
-		if isTried = isTried || t.Departure == nil; t.Failure != nil && t.Failure.IsCertain {
+		isTried = isTried || t.Departure == nil
+		if t.Failure.isCertain() {
 			failedUpTo = max(failedUpTo, t.Failure.UpTo)
 		}
 	}
 	waiting := b.unreleased(s, everything)
 	for _, change := range b.unfinished {
 		comesFirst := func(write uint64) bool {
-			isOpen := write > failedUpTo || isTried && corrected.has(write)
+			isTriedWithChange := isTried && corrected.has(write)
+			isOpen := write > failedUpTo || isTriedWithChange
 			return isOpen && write < change && write != b.restore && b.IdleMs == 0
 		}
 		if change > b.restore && slices.Contains(b.staged, change) {

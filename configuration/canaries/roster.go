@@ -134,7 +134,8 @@ func (r *roster) take(service Service) []*member {
 	members := slices.Collect(maps.Values(t.members))
 	lastCrash := lastCrashOf(members)
 	for key, m := range t.members {
-		if m.hasEnded && (m.written != lastCrash || !t.hasRecord) {
+		isKeptCrash := t.hasRecord && m.written == lastCrash
+		if m.hasEnded && !isKeptCrash {
 			r.drop(service, key)
 		}
 	}

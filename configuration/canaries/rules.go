@@ -150,9 +150,8 @@ type round struct {
 func (x *Index) advance(s *fsm.State, r *record, members []*member, c clock) {
 	n := &round{clock: c, index: x, s: s, members: members}
 	hasCheck := slices.ContainsFunc(members, func(m *member) bool { return m.HasCheck && m.canTry() && !m.hasEnded })
-	isWitness := func(m *member) bool { return m.canTry() && m.HasCheck == hasCheck }
 	for _, m := range members {
-		if isWitness(m) && !m.hasEnded {
+		if m.canTry() && m.HasCheck == hasCheck && !m.hasEnded {
 			n.running = append(n.running, m)
 		}
 	}
@@ -202,9 +201,8 @@ func (n *round) release(isWitness func(*member) bool) {
 	}
 	for i := range n.Trials {
 		t := &n.Trials[i]
-		m := n.canaryOf(t)
 		// For one that refuses its values these are later writes, which it gets after the released values.
-		if isTrying := !t.Rests && (m == nil || !m.refusesValues()); isTrying && len(n.beyond(n.s, t.Values, n.free)) > 0 {
+		if !t.Rests && !n.canaryOf(t).refusesValues() && len(n.beyond(n.s, t.Values, n.free)) > 0 {
 			n.extend(t, n.free)
 		}
 	}
@@ -237,9 +235,10 @@ func (n *round) isAhead(m *member) bool {
 	if m.Revision <= n.released.complete() {
 		return false
 	}
-	return slices.ContainsFunc(n.keys, func(k backlogKey) bool {
+	triesRestored := n.awaitsRestore() && m.Revision >= n.restore
+	return triesRestored || slices.ContainsFunc(n.keys, func(k backlogKey) bool {
 		return slices.ContainsFunc(k.after(n.released), func(write uint64) bool { return m.has(write) && !slices.Contains(n.unfinished, write) })
-	}) || n.awaitsRestore() && m.Revision >= n.restore
+	})
 }
 
 // hasReplacedWrite reports whether a member still has a value that a change corrects, so that it may fail anyway.

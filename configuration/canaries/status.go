@@ -90,8 +90,7 @@ func newLister(s *fsm.State, now time.Time, mayRead func(key string) bool) *list
 		if !fsm.IsCanaryRecord(e.Key) || !mayHaveTrial(e.Now) {
 			continue
 		}
-		// Nobody needs to hear of a service that was shut down.
-		if r := readRecord(s, e); r != nil && (r.IdleMs == 0 || now.Sub(time.UnixMilli(r.IdleMs)) < keepIdleFor) {
+		if r := readRecord(s, e); r != nil && !r.isShutDown(now) {
 			l.records = append(l.records, r)
 		}
 	}
@@ -169,7 +168,7 @@ func (l *lister) describeCanary(n *round, t *trial) wire.Canary {
 	const sickness = "fails its health check"
 	switch {
 	case m == nil || m.hasEnded:
-		if t.Failure == nil || !t.Failure.IsCertain { // the place is about to pass on
+		if !t.Failure.isCertain() { // the place is about to pass on
 			c.State = wire.ConsumerWaiting
 		} else if c.State, c.Failure = wire.ConsumerLost, "has ended before it was healthy"; m != nil {
 			detail = cmp.Or(m.Reason, m.CheckFailure)
@@ -188,8 +187,10 @@ func (l *lister) describeCanary(n *round, t *trial) wire.Canary {
 	if c.Failing && c.Failure == "" {
 		c.Failure = "has yet to pass with keys that have failed before"
 	}
-	isCertain := t.Failure != nil && t.Failure.IsCertain || hasBegun && m.State == wire.ConsumerRefused
-	if c.Failing = c.Failure != ""; isCertain && c.State != wire.ConsumerLost {
+	c.Failing = c.Failure != ""
+	hasRefused := hasBegun && m.State == wire.ConsumerRefused
+	isCertain := t.Failure.isCertain() || hasRefused
+	if isCertain && c.State != wire.ConsumerLost {
 		c.State = wire.ConsumerRefused
 	}
 	if detail != "" && l.mayRead(n.service().reports()+t.Report) {
@@ -246,8 +247,8 @@ func (n *round) mayBeCorrected(t *trial, k triedKey) bool {
 		return false
 	}
 	return !slices.ContainsFunc(n.members, func(m *member) bool {
-		isCanary := n.trialOf(m.id) != nil
-		return isCanary && m.has(newest) && (m.fails() || m.hasEnded && !m.isOrderly)
+		isCanary, hasFailed := n.trialOf(m.id) != nil, m.fails() || m.hasCrashed()
+		return isCanary && m.has(newest) && hasFailed
 	})
 }
 

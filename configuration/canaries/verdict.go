@@ -112,10 +112,10 @@ func (h *holds) verdictFor(s *fsm.State, v Verdict, recordKey string, c Caller, 
 	case own == nil && c.Life == Starts && h.awaitsRestore(): // the store has no others that are known to work
 		gets = everything
 	case own == nil && h.awaitsRestore():
-	case h.IdleMs != 0 && (own == nil || !own.canTry()):
+	case h.IdleMs != 0 && !own.canTry():
 		gets = h.valuesWhileIdle(s)
 	case t == nil || t.Rests:
-	case own != nil && own.refusesValues() && len(h.beyond(s, t.Values, h.free)) > 0: // it is about to rest
+	case own.refusesValues() && len(h.beyond(s, t.Values, h.free)) > 0: // it is about to rest
 	default:
 		v.IsCanary, gets = true, t.Values.union(h.free)
 		isPinned = own != nil && own.Revision > h.released.complete() && !own.isHealthy() && t.Failure == nil
@@ -128,11 +128,11 @@ func (h *holds) verdictFor(s *fsm.State, v Verdict, recordKey string, c Caller, 
 	}
 	staged := h.around.HeldFrom(s, report)
 	hold := h.holdOf(s, h.withChanges(gets, staged), staged, isPinned)
-	v.IsUnproven = hold.isUnproven
 	if hold.gone != nil || len(hold.Held) > len(hold.staged) {
 		v.Hold = hold
 	}
-	v.IsUnproven = v.IsUnproven || v.IsCanary && v.Hold != nil // a released write may have replaced one that it still has
+	mayKeepReplaced := v.IsCanary && v.Hold != nil // a released write may have replaced one that it still has
+	v.IsUnproven = hold.isUnproven || mayKeepReplaced
 	if v.Hold != nil || v.IsUnproven || v.IsCanary {
 		v.Watch = recordKey
 	}
