@@ -19,15 +19,13 @@ func RollbackReason(to uint64, why string) string {
 	return fmt.Sprint(rollbackReason, to, ": ", why)
 }
 
-// hasTreeRollbackReason reports whether a reason is one that RollbackReason or RevertReason returns.
-func hasTreeRollbackReason(reason string) bool {
-	return strings.HasPrefix(reason, rollbackReason) || strings.HasPrefix(reason, revertReason)
-}
-
 // IsRollback reports whether the rollback of a tree has written v. A value from before level 3 has no
 // other sign of that than its reason.
 func IsRollback(v *fsm.Value) bool {
-	return v.Origin == fsm.OriginRollback || v.Origin == fsm.OriginUnknown && hasTreeRollbackReason(v.Reason)
+	if v.Origin == fsm.OriginUnknown {
+		return strings.HasPrefix(v.Reason, rollbackReason) || strings.HasPrefix(v.Reason, revertReason)
+	}
+	return v.Origin == fsm.OriginRollback
 }
 
 // KeyRollbackReason begins the reason with which the command line brings back a version of one key.

@@ -186,11 +186,7 @@ func Concerns(node Node, op fsm.Op) bool {
 	case *fsm.Delete:
 		return node.HasSchema(write.Key)
 	case *fsm.Txn:
-		for _, one := range write.Ops {
-			if Concerns(node, one) {
-				return true
-			}
-		}
+		return slices.ContainsFunc(write.Ops, func(one fsm.Op) bool { return Concerns(node, one) })
 	}
 	return false
 }

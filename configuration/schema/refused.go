@@ -3,7 +3,6 @@ package schema
 import (
 	"context"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
@@ -49,15 +48,12 @@ func asTxn(op fsm.Op) *fsm.Txn {
 // isTokenRefused reports whether s refuses txn because a token is missing or not valid.
 func isTokenRefused(s *fsm.State, r fsm.Request, txn *fsm.Txn) bool {
 	if len(txn.Tokens) == 0 { // Refusals would not check them
-		return slices.ContainsFunc(txn.Ops, func(op fsm.Op) bool {
-			switch op := op.(type) {
-			case *fsm.Put:
-				return s.NeedsToken(op.Key)
-			case *fsm.Delete:
-				return s.NeedsToken(op.Key)
+		for key := range fsm.Writes(txn) {
+			if s.NeedsToken(key) {
+				return true
 			}
-			return false
-		})
+		}
+		return false
 	}
 	for first := range s.Refusals(r, txn) {
 		return first.Token != 0

@@ -20,7 +20,8 @@ func checkPlan(ctx context.Context, c *cli.Caller, path string, p *Plan, f *Flag
 	if len(changes) == 0 {
 		return nil
 	}
-	if deletesAll(t, changes) || p.source.HasEmptyBase() && f.Prune && p.Count(tree.Delete) > 0 {
+	prunesForEmptyBase := f.Prune && p.source.HasEmptyBase() && p.Count(tree.Delete) > 0
+	if deletesAll(t, changes) || prunesForEmptyBase {
 		return fmt.Errorf("%s contains no keys, so this would delete all %d under %s\nList the keys to keep, or use fencekv delete --prefix", path, p.Count(tree.Delete), t.Prefix)
 	}
 	if err := CheckPlanSize(p, f); err != nil {
@@ -59,7 +60,7 @@ func CheckPlanSize(p *Plan, f *Flags) error {
 // empty, because the program that should have written it has failed.
 func deletesAll(t *trees.Tree, changes []tree.Change) bool {
 	kept := slices.ContainsFunc(changes, func(c tree.Change) bool { return c.Kind != tree.Delete })
-	return !kept && len(changes) > 0 && len(changes) == len(t.Values)
+	return !kept && len(changes) == len(t.Values)
 }
 
 // Ops returns the operations for some of the changes. They fail if a key has changed since it was read.

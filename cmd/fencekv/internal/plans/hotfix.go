@@ -304,8 +304,8 @@ func (w keyWrite) rollsBack(earlier keyWrite) bool {
 	return number <= earlier.Revision
 }
 
-// notes returns the App for the warnings of hotfixes and files. It may hold them until NoteHeld.
-func (f *Flags) notes(a *cli.App) *cli.App {
+// Notes returns the App for notes about a plan that is yet to be written. It may hold them until NoteHeld.
+func (f *Flags) Notes(a *cli.App) *cli.App {
 	if f.Dry {
 		return a
 	}
@@ -331,17 +331,17 @@ func (p *Plan) NoteHotfixesSince(_ context.Context, a *cli.App, f *Flags, earlie
 			edited = append(edited, line)
 		}
 	}
-	noteReplaced(f.notes(a), "what was changed by hand", edited)
-	noteReplaced(f.notes(a), "what another author has applied", applied)
+	noteReplaced(f.Notes(a), "what was changed by hand", edited)
+	noteReplaced(f.Notes(a), "what another author has applied", applied)
 }
 
 // noteHotfixes warns of all hotfixes that the plan replaces, and of the failed values that it repeats.
 func (p *Plan) noteHotfixes(ctx context.Context, a *cli.App, f *Flags) {
 	p.NoteHotfixesSince(ctx, a, f, &Plan{})
-	p.findFailedValues(ctx, p.hotfixes.corrected).Note(f.notes(a), "plan")
+	p.findFailedValues(ctx, p.hotfixes.corrected).Note(f.Notes(a), "plan")
 	for _, key := range p.replaceHotfixes(f) { // left in a pipeline, such a key would revert the next hotfix
 		if !slices.ContainsFunc(p.hotfixes.found, func(h *hotfix) bool { return h.isCalled(key, f) }) {
-			cli.Notef(f.notes(a), "warning: --replace-hotfix names %s, but this plan replaces no hotfix of that key\n", term.Printable(key))
+			cli.Notef(f.Notes(a), "warning: --replace-hotfix names %s, but this plan replaces no hotfix of that key\n", term.Printable(key))
 		}
 	}
 }

@@ -99,10 +99,8 @@ func saveValue(v tree.Value, kind string) savedValue {
 }
 
 func (v savedValue) origin() (position, kind string) {
-	if at := strings.LastIndex(v.From, kindMark); at >= 0 {
-		return v.From[:at], v.From[at+len(kindMark):]
-	}
-	return v.From, ""
+	position, kind, _ = strings.CutLast(v.From, kindMark)
+	return position, kind
 }
 
 // value returns v without data if it has none.

@@ -99,12 +99,9 @@ func (p *Plan) show(a *cli.App, m mask, f *Flags) error {
 
 // NoteFiles warns of the files that may be broken or misplaced. It may hold the warnings until NoteHeld.
 func (p *Plan) NoteFiles(a *cli.App, f *Flags) {
-	notes := f.notes(a)
+	notes := f.Notes(a)
 	cli.NoteLines(notes, treecheck.ExplainNotes(notes.ScreenOf(notes.Stderr), p.fileWarnings))
 }
-
-// Notes returns the App for notes about a plan that is yet to be written. It may hold them until NoteHeld.
-func (f *Flags) Notes(a *cli.App) *cli.App { return f.notes(a) }
 
 // HasNotes reports whether stderr may have notes. With -o json, only a review has them. Other runs may end with
 // a refusal, which must be all that they print there.
