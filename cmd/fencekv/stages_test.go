@@ -204,15 +204,18 @@ type job struct {
 	done chan struct{}
 	out  strings.Builder
 	code int
+
+	interrupt context.CancelFunc
 }
 
 func (c *company) launch(line, stdin string) *job {
-	j := &job{machine: c.newMachine(), t: c.t, done: make(chan struct{})}
+	ctx, interrupt := context.WithCancel(c.t.Context())
+	j := &job{machine: c.newMachine(), t: c.t, done: make(chan struct{}), interrupt: interrupt}
 	args := append(strings.Fields(line), "--yes", "--addr", strings.Join(c.store.Endpoints(), ","))
 	c.running.Go(func() {
 		defer close(j.done)
 		defer j.kill()
-		j.code = execute(c.t.Context(), &cli.App{Stdin: strings.NewReader(stdin), Stdout: &j.out, Stderr: &j.out, Dial: j.dial}, args)
+		j.code = execute(ctx, &cli.App{Stdin: strings.NewReader(stdin), Stdout: &j.out, Stderr: &j.out, Dial: j.dial}, args)
 	})
 	return j
 }

@@ -48,7 +48,7 @@ func (d *decision) assessStage() (finding, Failure) {
 	}
 	if !d.Record.AdmitMore(n, d.status.StoreRevision) {
 		d.noteRepeat()
-		return reachedIf(Unfilled(d.status) == 0 && n.Healthy+countStarting(d.status) >= n.Admitted), NoFailure
+		return reachedIf(Unfilled(d.status) == 0 && n.Healthy+CountStarting(d.status) >= n.Admitted), NoFailure
 	}
 	isCanary := n.Admitted == 0 || Unfilled(d.status) > 0 || st.Sizes[max(st.Number, 1)-1] == wire.StageEach
 	if isCanary && Survivors(d.status) == nil { // otherwise the stage's clock times each service by itself
@@ -69,7 +69,7 @@ func (d *decision) assessLastStage() (finding, Failure) {
 		}
 	}
 	switch {
-	case Unfilled(d.status) > 0, n.Trying+n.Waiting > n.Untouched+countStarting(d.status):
+	case Unfilled(d.status) > 0, n.Trying+n.Waiting > n.Untouched+CountStarting(d.status):
 		return pending, NoFailure
 	case n.Healthy >= d.settings.MinConsumers:
 		return reached, NoFailure
@@ -131,7 +131,8 @@ func Unfilled(s *wire.RolloutStatus) int { return int(trialsOf(s).Unfilled) }
 // Survivors returns nil unless the node has allowed orderly stops.
 func Survivors(s *wire.RolloutStatus) []wire.Survivors { return trialsOf(s).Survivors }
 
-func countStarting(s *wire.RolloutStatus) (n int64) {
+// CountStarting returns how many successors of recycled workers have yet to pass their first check.
+func CountStarting(s *wire.RolloutStatus) (n int64) {
 	for _, service := range Survivors(s) {
 		n += service.Starting
 	}

@@ -62,6 +62,13 @@ func (r *Record) Steer(s Settings) { r.Steered = &s }
 // Entrust asks the leader to continue the rollout if its job is gone.
 func (r *Record) Entrust(s Settings) { r.Unattended = &s }
 
+// Follow takes over from a stored record what the leader decides. Others may have written that record, so the job keeps
+// its own word on which change it undoes, and on what the leader may do in its name.
+func (r *Record) Follow(stored *Record) {
+	r.StoredPhase, r.Stages, r.Untested = stored.StoredPhase, stored.Stages, stored.Untested
+	r.Bake, r.Question, r.Verdict = stored.Bake, stored.Question, stored.Verdict
+}
+
 // Leave keeps all leaders from continuing the rollout without its job. why is a constant such as LeftForCheck.
 func (r *Record) Leave(why string) { r.Unattended, r.Left = nil, why }
 

@@ -52,9 +52,15 @@ type Leader struct {
 	runs atomic.Int64 // how many there are now
 }
 
+// rolloutID has the revision of the change, because jobs under one lock of their caller share a token.
 type rolloutID struct {
-	prefix string
-	token  uint64
+	prefix   string
+	token    uint64
+	revision uint64
+}
+
+func idOf(prefix string, live *rollouts.Live) rolloutID {
+	return rolloutID{prefix, live.Token, live.Revision}
 }
 
 // Run returns when ctx has ended, and all runs have released their locks.
@@ -132,7 +138,7 @@ func (l *Leader) start(ctx context.Context, state *fsm.State, prefix string) {
 	if live.Settings(state, prefix, l.Now()) == nil {
 		return
 	}
-	id := rolloutID{prefix, live.Token}
+	id := idOf(prefix, live)
 	if l.running[id] || l.refused[prefix] == live.Value.Revision {
 		return
 	}

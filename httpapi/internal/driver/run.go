@@ -33,8 +33,8 @@ var (
 	errNeedsCheck = errors.New("the job is gone, and only it can run the check")
 )
 
-// run is one attempt to bring a rollout to its end. It stops at the first thing that goes wrong. Unless that was a
-// refusal, a later run continues with what the record says.
+// run is one attempt to bring a rollout to its end. It stops at the first thing that goes wrong. A later run continues
+// with what the record says, unless the store has refused this one and the job is gone.
 type run struct {
 	rolloutID
 	leader    *Leader
@@ -57,6 +57,8 @@ func (r *run) perform(ctx context.Context) {
 	case err == nil:
 	case errors.Is(err, errNeedsCheck):
 		r.leave(ctx, records.LeftForCheck)
+	case isRefusal(err) && r.hasJob(): // the job limits how long that is tried
+		r.log.Warn("the store refuses the next step of a rollout", "error", err)
 	case isRefusal(err):
 		r.log.Warn("a rollout stays stuck, because the store refuses to continue it", "error", err)
 		r.leave(ctx, records.LeftForRefusal)
@@ -132,7 +134,7 @@ func (r *run) readAfter(ctx context.Context, pause time.Duration) error {
 	live := rollouts.Read(state, r.prefix)
 	settings := live.Settings(state, r.prefix, r.leader.Now())
 	switch {
-	case !r.leader.Node.IsLeader(), settings == nil, live.Token != r.token:
+	case !r.leader.Node.IsLeader(), settings == nil, idOf(r.prefix, live) != r.rolloutID:
 		return errDisplaced
 	case r.recorded != 0 && live.Value.Revision != r.recorded:
 		return errDisplaced
@@ -146,6 +148,9 @@ func (r *run) readAfter(ctx context.Context, pause time.Duration) error {
 
 // isAlone reports whether the job is gone.
 func (r *run) isAlone() bool { return r.live.Phase == wire.PhaseStuck }
+
+// hasJob reports whether the job is known to live.
+func (r *run) hasJob() bool { return r.live != nil && !r.isAlone() }
 
 // status has no text from the reports under other prefixes. The record may quote it, and has other readers than those.
 func (r *run) status(ctx context.Context, limit int) *wire.RolloutStatus {

@@ -99,9 +99,9 @@ func (n *narrator) tell(ctx context.Context, s *wire.RolloutStatus) {
 	n.showBake()
 }
 
-// isBaking reports whether the open stage bakes, and waits for no consumer.
+// isBaking reports whether the open stage bakes, and waits for no consumer. It doesn't wait for recycled workers.
 func (n *narrator) isBaking(s *wire.RolloutStatus) bool {
-	return n.record.Bake != nil && s.Counts.Trying == 0 && steering.Unfilled(s) == 0
+	return n.record.Bake != nil && s.Counts.Trying <= steering.CountStarting(s) && steering.Unfilled(s) == 0
 }
 
 // tellOfEnd is called when the open stage has passed its check.

@@ -373,8 +373,8 @@ func (p *preparation) continueStages(ctx context.Context) error {
 	if dead.IsOpen() { // otherwise somebody has just ended it
 		p.record.Continue(dead)
 	}
-	if p.inherits && dead.Bake != nil { // the leader has watched it all along
-		p.record.BeginBake(*dead.Bake)
+	if p.inherits && dead.Verdict != nil { // its job has died before the undo
+		p.record.Fail(*dead.Verdict)
 	}
 	return nil
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/configuration/rollouts/records"
@@ -44,7 +43,8 @@ func readRecord(ctx context.Context, c *cli.Caller, prefix string) (*records.Rec
 func (p *pipeline) refreshRecord(ctx context.Context) error {
 	record, revision, err := readRecord(ctx, p.client, p.prefix)
 	if err == nil && record.Token == p.record.Token {
-		p.record, p.recorded = *record, revision
+		p.record.Follow(record)
+		p.recorded = revision
 	}
 	if isOutage(err) || ctx.Err() != nil {
 		return nil
@@ -123,14 +123,16 @@ func (p *pipeline) write(ctx context.Context, record *records.Record, c client.C
 // readEnd returns the status if somebody else has ended the rollout. Otherwise it returns the condition that the record
 // is still as it is now.
 func (p *pipeline) readEnd(ctx context.Context) (ended *wire.RolloutStatus, unchanged client.Condition, err error) {
-	s, err := trees.ReadRollout(context.WithoutCancel(ctx), p.client, p.prefix, 1)
-	switch r := s.Rollout; {
-	case err != nil, r == nil:
+	s, err := p.readStatus(context.WithoutCancel(ctx), namedConsumers)
+	if err != nil || s.Rollout == nil {
 		return nil, unchanged, err
-	case r.Token == p.record.Token && r.EndedBy != "":
-		return &s, unchanged, nil
 	}
-	return nil, client.AtRevision(s.Rollout.Recorded), nil
+	r := s.Rollout
+	hasEnded := r.EndedBy != "" || r.Phase == wire.PhaseDone // the leader doesn't sign for a living job
+	if hasEnded && r.Token == p.record.Token {
+		return s, unchanged, nil
+	}
+	return nil, client.AtRevision(r.Recorded), nil
 }
 
 func isRecordMismatch(err error, prefix string) bool {

@@ -23,7 +23,12 @@ import (
 const (
 	checkTimeout  = time.Minute
 	checkInterval = 5 * time.Second // during a bake
+
+	// verdictWait is how long the leader has to react to a failing consumer. A leader of 0.12.0 never does.
+	verdictWait = 30 * time.Second
 )
+
+var errUnjudged = errors.New("consumers fail, and the leader doesn't react")
 
 // outcome is how the watch of a rollout has ended. Without a failure, somebody has ended the rollout itself.
 type outcome struct {
@@ -33,10 +38,13 @@ type outcome struct {
 	err     error               // why it was interrupted, or why there is no status
 }
 
+func (o *outcome) isBlocked() bool { return o.status != nil && o.status.Blocked }
+
 // watch follows the rollout until it ends or fails.
 func (p *pipeline) watch(ctx context.Context) (o outcome) {
 	defer p.narrator.showProgress()()
 	var checkedAt time.Time
+	blamelessAt := time.Now()
 	// The leader has the timeout. This limit is for one that can't write, or that runs an older release.
 	silence := p.bake + p.timeout + 2*rollouts.SuccessorWait
 	o.status, o.err = p.poll(ctx, silence, namedConsumers, func(s *wire.RolloutStatus) (isOver bool, err error) {
@@ -51,6 +59,10 @@ func (p *pipeline) watch(ctx context.Context) (o outcome) {
 			return false, p.refreshRecord(ctx)
 		case p.record.Verdict != nil:
 			return true, nil
+		case rollouts.CountBlamed(s.Counts) == 0:
+			blamelessAt = time.Now()
+		case time.Since(blamelessAt) > verdictWait:
+			return false, errUnjudged
 		}
 		p.narrator.tell(ctx, s)
 		isCheckDue := p.narrator.isBaking(s) && time.Since(checkedAt) >= checkInterval
@@ -66,6 +78,10 @@ func (p *pipeline) watch(ctx context.Context) (o outcome) {
 		return false, err
 	})
 	switch stalled, isStalled := errors.AsType[*stall](o.err); {
+	case errors.Is(o.err, errUnjudged):
+		o.failure, o.undoes, o.err = steering.Refused, !p.resumes(), nil
+	case isStalled && o.isBlocked():
+		o.failure, o.err = steering.Blocked, nil
 	case isStalled:
 		o.failure, o.undoes, o.err = steering.Stalled, !p.resumes(), stalled.last
 	case o.err != nil:
