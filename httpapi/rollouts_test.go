@@ -40,7 +40,7 @@ func (f *fleetSite) report(name, state string, prefixes ...string) {
 	newest, _ := f.node.Stale()
 	value, _ := json.Marshal(wire.ConsumerReport{Name: name, Prefixes: prefixes, State: state, Revision: newest.Revision(), Reason: "why\x1b[2J"})
 	if lease, known := f.consumers[name]; known {
-		f.do("PUT", "/v1/kv/"+lease.Resource, string(value), fmt.Sprint("Fence-Token: ", lease.Token)).is(200, wire.Applied)
+		f.do("PUT", "/v1/kv/"+lease.Resource, string(value), append([]string{fmt.Sprint("Fence-Token: ", lease.Token)}, f.headers...)...).is(200, wire.Applied)
 		return
 	}
 	key := wire.RolloutPrefix + prefixes[len(prefixes)-1] + wire.ConsumerInfix + name
@@ -224,4 +224,37 @@ func TestOnlyItsServiceReplacesAConsumer(t *testing.T) {
 	f.shows("healthy: old=dropped other=healthy")
 	start("web", "new", later)
 	f.shows("healthy: new=healthy other=healthy")
+}
+
+// If this fails, the advice tells a team about a rollout whose prefix it may not read.
+func TestAdviceKeepsToRights(t *testing.T) {
+	g := newGuarded(t)
+	g.node.do(t, &fsm.Raise{Level: fsm.Level2})
+	f := &fleetSite{site: g.site, consumers: map[string]wire.Granted{}, headers: []string{g.bearer("ops")}}
+	g.as("ops", "PUT", "/v1/kv/app/web/rps", "1").is(201, wire.Applied)
+	previous := f.status().Revision
+	f.report("web-1", "healthy", "app/web/")
+
+	lock := decode[wire.Granted](g.as("ops", "POST", "/v1/acquire/app/", `{"holder":"ci","ttlMs":10000}`).is(201, wire.Applied))
+	record := records.Record{StoredPhase: wire.PhaseRolling, Holder: "ci", Token: lock.Token, Previous: previous, Changes: 1, Keys: 1}
+	g.as("ops", "POST", "/v1/txn", fmt.Sprintf(
+		`{"resource":"app/","tokens":[%d],"ops":[{"op":"put","key":"app/web/rps","value":"2"},{"op":"put","key":%q,"value":%q}]}`,
+		lock.Token, rollouts.RecordKey("app/"), record.Encode())).is(200, wire.Applied)
+	f.report("web-1", "refused", "app/web/")
+	f.node.pass(11 * time.Second)
+
+	actions := func(list []wire.Advice) (text string) {
+		for _, a := range list {
+			if a.Cause != 0 && a.Action != "" {
+				text += a.Action + " " + a.Prefix + ";"
+			}
+		}
+		return text
+	}
+	// Only the status of app/ shows that the rollout has no stages, so that an accept would spread nothing.
+	for who, want := range map[string]string{"ops": "abort app/;accept app/;", "web": "abort app/;"} {
+		f.headers = []string{g.bearer(who)}
+		equal(t, "actions for "+who, want, actions(f.status().Advice))
+		equal(t, "actions in the list for "+who, want, actions(decode[wire.Rollouts](g.as(who, "GET", "/v1/rollouts", "").is(200, "")).Advice))
+	}
 }

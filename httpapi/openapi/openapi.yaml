@@ -3872,6 +3872,10 @@ components:
               type: array
               items: {$ref: '#/components/schemas/Cause'}
               description: Why consumers of these trees have refused or are lost. At most 100.
+            advice:
+              type: array
+              items: {$ref: '#/components/schemas/Advice'}
+              description: What to do about the `causes`.
             unseen:
               type: array
               items: {$ref: '#/components/schemas/UnseenConsumer'}
@@ -3911,6 +3915,10 @@ components:
           items: {$ref: '#/components/schemas/Canary'}
           description: As in the status of the prefix.
         continuedBy: {type: string, description: As in its rollout.}
+        advice:
+          type: array
+          items: {$ref: '#/components/schemas/Advice'}
+          description: As in the status of the prefix, without the lines about causes.
 
     Untested:
       type: object
@@ -4398,6 +4406,10 @@ components:
               type: array
               description: If it is refused or blocked, these rollbacks together lead to the released values.
               items: {$ref: '#/components/schemas/Undo'}
+            advice:
+              type: array
+              items: {$ref: '#/components/schemas/Advice'}
+              description: The ways out, if a failing canary holds it back.
 
     RolloutStatus:
       description: The consumers of a prefix.
@@ -4443,6 +4455,10 @@ components:
             heldBy:
               type: string
               description: The prefix of a rollout here, above or below, that has stages left to open.
+            advice:
+              type: array
+              items: {$ref: '#/components/schemas/Advice'}
+              description: What to do, in the order in which to show it.
             stages: {$ref: '#/components/schemas/StageProgress'}
             change: {$ref: '#/components/schemas/LatestChange'}
             causes:
@@ -4458,6 +4474,31 @@ components:
               items: {$ref: '#/components/schemas/UnseenConsumer'}
               description: At most 100. They change no state or count.
             moreUnseen: {type: integer, format: int64, description: How many are left out.}
+
+    Advice:
+      type: object
+      description: One line of what to do. It says only what you may read.
+      required: [code]
+      properties:
+        code:
+          type: string
+          description: >-
+            The advice of a prefix begins with `stuck` or `failed` if it needs attention. `keep`
+            accepts a stuck rollout, `release` a write that waits for its canary, and `force` one
+            whose canary fails. An `option` is a way to end the unfinished rollout. It advises
+            nothing, and has no text.
+          x-extensible-enum: [stuck, failed, cause, undo, keep, release, force, urgent, rerun, wait, caution, inspect, other-rollout, option]
+        text: {type: string, description: "For people. A sentence without its full stop, or the words that introduce the action."}
+        cause: {type: integer, format: int64, description: "Which of the response's `causes` it is about, counted from 1."}
+        action:
+          type: string
+          description: "`spread` writes `key` again with `Change-Now`. The last three only read."
+          x-extensible-enum: [abort, accept, rollback, rollback-key, delete, spread, history, status, watch]
+        prefix: {type: string}
+        revision: {type: integer, format: int64, description: To abort or accept.}
+        only: {type: array, items: {type: integer, format: int64}, description: The changes that a `rollback` takes back.}
+        key: {type: string, description: "With `accept`, a `spread` of this key does the same."}
+        version: {type: integer, format: int64, description: To which `rollback-key` returns.}
 
     UnseenConsumer:
       type: object

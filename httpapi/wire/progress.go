@@ -23,5 +23,6 @@ type WriteProgress struct {
 
 	Canaries []Canary `json:"canaries,omitempty"` // that try it, or that block it
 	Undo     []Undo   `json:"undo,omitempty"`     // if it is refused or blocked, the way back to the released values
+	Advice   []Advice `json:"advice,omitempty"`
 	Read
 }

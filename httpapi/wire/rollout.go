@@ -252,6 +252,8 @@ type FollowedTree struct {
 	FailingChecks *FailingChecks `json:"failingChecks,omitempty"`
 
 	ContinuedBy string `json:"continuedBy,omitempty"` // as in its Rollout
+
+	Advice []Advice `json:"advice,omitempty"` // without that about causes
 }
 
 // RolloutStatus answers GET /v1/rollouts/{prefix}.
@@ -289,6 +291,8 @@ type RolloutStatus struct {
 	HeldBy string         `json:"heldBy,omitempty"` // prefix of a rollout here, above or below, that has stages left to open
 	Stages *StageProgress `json:"stages,omitempty"` // only with ?stages=true
 
+	Advice []Advice `json:"advice,omitempty"`
+
 	Unseen     []UnseenConsumer `json:"unseen,omitempty"`     // at most 100; they change no state or count
 	MoreUnseen int64            `json:"moreUnseen,omitempty"` // how many are left out
 	Read
@@ -302,6 +306,7 @@ type Rollouts struct {
 	Trees     []FollowedTree `json:"trees,omitzero"`      // the worst first
 	MoreTrees int64          `json:"moreTrees,omitempty"` // how many are beyond the limit
 	Causes    []Cause        `json:"causes,omitempty"`    // as in RolloutStatus, for all trees
+	Advice    []Advice       `json:"advice,omitempty"`    // about the Causes
 
 	Unseen     []UnseenConsumer `json:"unseen,omitempty"` // as in RolloutStatus, for all trees
 	MoreUnseen int64            `json:"moreUnseen,omitempty"`

@@ -26,7 +26,7 @@ func TestCanaryOfAWrite(t *testing.T) {
 	service.report(canary)
 
 	const waiting = "2 other consumers wait with their previous values."
-	const takeBack = "A rollback restores the last released values"
+	const takeBack = "To return to the released values"
 	const keys = "Keys: app/billing/pool, app/billing/workers"
 	const failed = "A change of app/billing/ has failed at its canary"
 	accept := fmt.Sprintf("fencekv rollout accept --revision %d app/billing/", bad)
@@ -54,7 +54,7 @@ func TestCanaryOfAWrite(t *testing.T) {
 		waiting, accept, takeBack)
 	p.checkLooks("overview-canary-failed")
 	p.visit("#/keys?key=app/billing/")
-	p.see("1 refused · 2 waiting", waiting, accept, takeBack)
+	p.see("1 refused · 2 waiting", waiting, accept, "To undo only that")
 	p.seeNo("Caused by") // that would be other advice for the same failure
 	p.checkLooks("rollout-canary")
 

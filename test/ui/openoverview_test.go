@@ -112,9 +112,11 @@ func TestOverviewThroughIncident(t *testing.T) {
 	p.see("A change has not passed its health check yet")
 
 	killPipeline()
-	const died = "The pipeline died before the rollout ended. Its values are still in the store."
+	const died = "The rollout is stuck: its pipeline has ended, or lost its lock."
+	const correct = "To replace it with a correction: run apply with the corrected files."
 	p.seeFindings("Stuck", "The rollout of app/billing/ is stuck", notPassed, needsRight, died,
-		"When the consumers work again, run fencekv apply with the same files to continue. With corrected files, you can run it at any time.",
+		"web-1 has not passed its health check yet, so the change may be bad.", "To undo it: abort the rollout of app/billing/.",
+		correct, "To continue it: run the same apply again.",
 		lastChange, counts, "Abort")
 
 	canary.State, canary.Sick, canary.Failed = wire.ConsumerRefused, true, change
@@ -122,7 +124,7 @@ func TestOverviewThroughIncident(t *testing.T) {
 	service.report(canary)
 	p.seeFindings("Unhealthy", "web-1 fails its health check after a change of app/billing/", needsRight,
 		"Caused by this change of app/billing/: More workers", "admin · TIME · revision N", died,
-		"Revert or correct the files, and run fencekv apply with them.", "Abort")
+		correct, "To undo it: abort the rollout of app/billing/.", "Accepting it would give all consumers a change that has failed.", "Abort")
 
 	p.press("Abort")
 	p.see("counts as a hotfix")

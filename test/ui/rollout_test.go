@@ -63,9 +63,9 @@ func TestRollout(t *testing.T) {
 	n.Release(t, pipeline.Resource, nil, pipeline.LeaseID)
 	n.Release(t, tree.Resource, nil, tree.LeaseID)
 	p.visit("#/overview")
-	p.see("1 thing needs attention", "The pipeline died", "Abort")
+	p.see("1 thing needs attention", "its pipeline has ended", "Abort")
 	p.press("web-2 refuses a change of app/web/")
-	p.see("Last change: Raise the limit", "The pipeline died", "web-3")
+	p.see("Last change: Raise the limit", "its pipeline has ended", "web-3")
 	p.checkLooks("rollout-stuck")
 	other := acquire("app/web/", wire.Acquire{})
 	p.press("Accept")
@@ -82,7 +82,7 @@ func TestRollout(t *testing.T) {
 	p.press("Send again")
 	p.closeResult("The abort was applied")
 	p.see("was aborted by console")
-	p.seeNo("The pipeline died")
+	p.seeNo("its pipeline has ended")
 	if got := string(n.Get(t, "app/web/limits/rps").Body); got != "100" {
 		t.Errorf("the limit is %q after the abort", got)
 	}
@@ -108,7 +108,7 @@ func TestAbortPreviewsItsWrites(t *testing.T) {
 	n.Release(t, tree.Resource, nil, tree.LeaseID)
 
 	p := open(t, n.URL+"/ui/#/overview")
-	p.see("The pipeline died")
+	p.see("its pipeline has ended")
 	p.press("Abort")
 	p.see("The old values come back", "2500", "added")
 	p.seeNo("9 seconds")
@@ -161,12 +161,12 @@ func TestUntestedRollout(t *testing.T) {
 			`{"name":%q,"prefixes":["app/"],"state":%q,"revision":%d,"running":%d,"checkFailure":"status <b>503</b>"}`, name, state, change, previous))
 	}
 
-	const why, wayOn = "The change is untested, because a service was sick before the change", "When the consumers work again, run fencekv apply with"
+	const why, wayOn = "its change is untested, because a service was sick before the change", "To continue it: run the same apply again"
 	p := open(t, n.URL+"/ui/#/overview")
-	p.see("Untested", why, "That is over", wayOn)
+	p.see("Untested", why, "web-2 has not passed its health check yet, so the change may be bad", wayOn)
 	p.checkLooks("overview-untested")
 	p.visit("#/keys?key=app/")
 	p.see(why, wayOn, "has not passed its health check yet: status <b>503</b>", "has failed some health checks: status <b>503</b>")
-	p.seeNo("The pipeline died")
+	p.seeNo("its pipeline has ended")
 	p.checkLooks("rollout-untested")
 }

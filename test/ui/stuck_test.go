@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fencekv/fencekv/configuration/advice"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/kit/harness"
 	"github.com/fencekv/fencekv/test/kit/proxy"
@@ -34,12 +35,16 @@ func newStagedStatus(t *testing.T, first *wire.RolloutStatus) *stagedStatus {
 			node.ServeHTTP(w, r)
 			return
 		}
-		s := staged.status.Load()
+		s := *staged.status.Load()
+		read := func(string) *wire.RolloutStatus { return &s }
+		s.Advice = advice.ForStatus(&s, read)
 		var response any = s
 		if r.URL.Path == "/v1/rollouts" {
-			response = wire.Rollouts{Rollouts: []wire.Rollout{*s.Rollout}, Causes: s.Causes, Trees: []wire.FollowedTree{{
+			page := &wire.Rollouts{Rollouts: []wire.Rollout{*s.Rollout}, Causes: s.Causes, Trees: []wire.FollowedTree{{
 				Prefix: s.Prefix, State: s.State, Counts: s.Counts, Change: s.Change, Untested: s.Untested, HeldBack: s.HeldBack,
 			}}}
+			advice.AddToList(page, map[string]*wire.Rollout{s.Prefix: s.Rollout}, read)
+			response = page
 		}
 		original := httptest.NewRecorder()
 		node.ServeHTTP(original, r)
@@ -99,15 +104,15 @@ func TestOnlyCanariesFail(t *testing.T) {
 	node := newStagedStatus(t, afterOutage(false))
 	p := open(t, node.url+"/ui/#/overview")
 	p.hurry()
-	p.see("If those with it still fail in 20 seconds, revert it. When the consumers work again", "No undo is advised")
+	p.see("If those with it still fail in 20 seconds, revert it.", "To continue it when the consumers work again", "No undo is advised")
 	p.seeNo("Accept")
 	p.checkLooks("overview-recovering")
 
 	node.status.Store(afterOutage(true))
 	advisesRevert := func(picture string) {
 		t.Helper()
-		p.see("The change is probably bad", "Revert or correct the files", "1 refused · 2 waiting (2 work with the previous values)", "Abort")
-		for _, wrong := range []string{"with the same files to continue", "No undo is advised", "Accept"} {
+		p.see("The change is probably bad", "To revert it: run apply with the files from before the change", "1 refused · 2 waiting (2 work with the previous values)", "Abort")
+		for _, wrong := range []string{"To continue it", "No undo is advised", "Accept"} {
 			p.seeNo(wrong)
 		}
 		p.checkLooks(picture)
@@ -133,26 +138,26 @@ func TestNodeContinuesRollout(t *testing.T) {
 	p.checkLooks("overview-awaits-node")
 
 	node.status.Store(unattended("n2"))
-	p.see("Nothing needs attention", "node n2 continues the rollout", "Nobody has to act", "Abort", "Accept")
+	p.see("Nothing needs attention", "Node n2 continues the rollout", "Nobody has to act", "Abort", "Accept")
 	p.checkLooks("overview-continued")
 
 	failing := withSickCanary(unattended("n2"))
 	failing.Causes[0].Found, failing.Causes[0].Rollout = true, &wire.RolloutRef{Prefix: "app/", Phase: wire.PhaseStuck, Revision: 9}
 	node.status.Store(failing)
-	p.see("It is about to undo the change", "node n2 continues the rollout")
-	p.seeNo("fencekv apply")
+	p.see("is about to undo its change", "Node n2 continues the rollout")
+	p.seeNo("apply")
 	p.checkLooks("overview-continued-failing")
 
 	node.status.Store(unattended("n2"))
 	p.visit("#/keys?key=app/")
-	p.see("Continuing", "It will undo the change if that is bad")
+	p.see("Continuing", "will finish or undo it")
 	p.seeNo("Stuck")
 	p.checkLooks("rollout-continued")
 
 	refused := stuckInFirstStage()
 	refused.Rollout.Obstacle = "its record is too old"
 	node.status.Store(refused)
-	p.see("No node continues it, because its record is too old", "fencekv apply")
+	p.see("No node continues it, because its record is too old", "run the same apply again")
 	p.checkLooks("rollout-obstacle")
 
 	for phase, want := range map[string]string{wire.PhaseDone: "was finished by node n2", wire.PhaseRolledBack: "was undone by node n2"} {

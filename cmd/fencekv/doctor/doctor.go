@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/survey"
+	"github.com/fencekv/fencekv/configuration/advice"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -79,6 +80,8 @@ type node struct {
 
 	caller *fsm.Principal        // nil if it has not said who asks
 	unseen []wire.UnseenConsumer // that it has named
+
+	readStatus advice.Reader // nil unless it is ready, and the report may have more than the right metrics shows
 }
 
 // CommandFormat builds a command like shell.Command. It may add the flags that reach the examined cluster.
@@ -136,6 +139,9 @@ func probe(ctx context.Context, surveyed []*survey.Node) []node {
 
 // readCallersView adds the facts that depend on the caller's other rights.
 func (n *node) readCallersView(ctx context.Context) {
+	if n.ready {
+		n.readStatus = func(prefix string) *wire.RolloutStatus { return readStatus(ctx, n.Node, prefix) }
+	}
 	if n.Status == nil || !n.Status.AccessControl {
 		return
 	}

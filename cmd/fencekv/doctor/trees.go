@@ -1,27 +1,38 @@
 package doctor
 
 import (
+	"context"
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
+	"strings"
 
+	"github.com/fencekv/fencekv/cmd/fencekv/survey"
+	"github.com/fencekv/fencekv/configuration/advice"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
+// maxAdvisedFindings limits the requests and the length of the report. Further findings only point to the status.
+const maxAdvisedFindings = 5
+
 // checkChanges only warns, because the cluster itself is not at risk.
 func checkChanges(c *Check, f *facts) string {
-	const readStatus = "Run %s. It names the change and the consumers, and says what is safe to undo."
-	// The verb in advice is for the command that shows the prefix.
-	add := func(result Result, advice, format, prefix string, more ...any) {
+	const runStatus = "Run %s. It names the change and the consumers, and says what is safe to undo."
+	// The verb in pointer is for the command that shows the prefix.
+	add := func(result Result, pointer, format, prefix string, more ...any) {
 		folder := folderOf(prefix)
 		status := f.Advise("fencekv rollout status")
 		if folder != wholeStore {
 			status = f.Advise("fencekv rollout status %s", folder)
 		}
-		c.add(result, fmt.Sprintf(advice, status), format, append([]any{prefix}, more...)...)
+		c.add(result, fmt.Sprintf(pointer, status), format, append([]any{prefix}, more...)...)
 		f.needs(showRollout, folder)
+		if len(c.Findings) <= maxAdvisedFindings {
+			c.advise(f.adviceOfNode(folder))
+		}
 	}
-	warn := func(format, prefix string, more ...any) { add(Warn, readStatus, format, prefix, more...) }
+	warn := func(format, prefix string, more ...any) { add(Warn, runStatus, format, prefix, more...) }
 	s := newestSeries(c, f)
 	refused, stuck := s.byPrefix("change_state", wire.RolloutRefused), s.byPrefix("change_state", wire.RolloutStuck)
 	lagging, dropped := s.byPrefix("consumers", "lagging"), s.byPrefix("consumers", wire.ConsumerDropped)
@@ -48,13 +59,11 @@ func checkChanges(c *Check, f *facts) string {
 		}
 		for _, prefix := range slices.Sorted(maps.Keys(waiting)) {
 			hasFailedCanary = true
-			const advice = "Run %s. It names the canary, and says how to take the write back, or to give it to all if it is good. " +
-				"A kill switch gets past a failed write with `fencekv put --now`, but not past a failed restore."
 			if waiting[prefix] == 0 {
-				add(result, advice, "The canary of %q has failed.", prefix)
+				add(result, runStatus, "The canary of %q has failed.", prefix)
 				continue
 			}
-			add(result, advice, "The canary of %q has failed. Consumers that wait with their previous values: %d.", prefix, waiting[prefix])
+			add(result, runStatus, "The canary of %q has failed. Consumers that wait with their previous values: %d.", prefix, waiting[prefix])
 		}
 	}
 	for _, prefix := range slices.Sorted(maps.Keys(refused)) {
@@ -65,8 +74,7 @@ func checkChanges(c *Check, f *facts) string {
 		case lagging[prefix] > 0:
 			warn("The last change of %q is stuck. Consumers that lag: %d.", prefix, lagging[prefix])
 		case stuck[prefix] > 0 && continued[prefix] == 0:
-			add(Warn, readStatus+" Read that first. `fencekv apply` then continues the rollout, or replaces it with a revert or a correction.",
-				"The rollout of %q is stuck, because its pipeline has ended.", prefix)
+			warn("The rollout of %q is stuck, because its pipeline has ended.", prefix)
 		}
 		if dropped[prefix] > 0 {
 			add(Warn, "Check the credential and the network of each one that %s shows as dropped.",
@@ -83,4 +91,32 @@ func checkChanges(c *Check, f *facts) string {
 		return fmt.Sprintf("Nobody has to act. Rollouts that a node continues, because their pipeline is gone: %d.", len(continued))
 	}
 	return "No change is refused or stuck, and no consumer has dropped out."
+}
+
+// adviceOfNode returns what rollout status advises for a prefix, or "" if the caller can't read that.
+func (f *facts) adviceOfNode(prefix string) string {
+	i := slices.IndexFunc(f.seen, func(n node) bool { return n.readStatus != nil })
+	if i < 0 || prefix == wholeStore || !f.allows(showRollout, prefix) { // a refused read would be in the audit log
+		return ""
+	}
+	read := f.seen[i].readStatus
+	s := read(prefix)
+	if s == nil {
+		return ""
+	}
+	if s.Advice == nil { // nodes of 0.12.0 send none
+		s.Advice = advice.ForStatus(s, func(string) *wire.RolloutStatus { return nil })
+	}
+	lines := advice.Lines(f, s.Advice, printable)
+	if len(lines) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("For %q: %s.", prefix, strings.Join(lines, ". "))
+}
+
+func readStatus(ctx context.Context, n *survey.Node, prefix string) (s *wire.RolloutStatus) {
+	if !readJSON(ctx, n, wire.RouteRollouts+"/"+url.PathEscape(prefix)+"?limit=1", &s) {
+		return nil
+	}
+	return s
 }

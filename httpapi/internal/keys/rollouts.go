@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/cluster/watch"
+	"github.com/fencekv/fencekv/configuration/advice"
 	"github.com/fencekv/fencekv/configuration/canaries"
 	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/fsm"
@@ -37,9 +38,8 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 		return err
 	}
 	q := h.CompleteQuery(c.Context(), state, c.Who, rollouts.Query{Prefix: prefix, Limit: limit, Stages: stages})
-	status := q.Status(state)
-	canaries.AddToStatus(state, status, q.Now, q.MayRead)
-	rollouts.AdviseReleased(status.Causes, status.Canaries)
+	status := statusOf(state, q)
+	status.Advice = advice.ForStatus(status, statusReader(state, q))
 	if stages {
 		leader, _ := h.Watches.Node.Leader()
 		status.Stages.LeaderSteers = releases.AreKept(state, leader)
@@ -61,6 +61,28 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 	return nil
 }
 
+func statusOf(state *fsm.State, q rollouts.Query) *wire.RolloutStatus {
+	status := q.Status(state)
+	canaries.AddToStatus(state, status, q.Now, q.MayRead)
+	rollouts.AdviseReleased(status.Causes, status.Canaries)
+	return status
+}
+
+// maxStatusesForAdvice limits the work for one response, however many rollouts are stuck.
+const maxStatusesForAdvice = 20
+
+// statusReader returns the statuses that the caller of q could ask for.
+func statusReader(state *fsm.State, q rollouts.Query) advice.Reader {
+	known := map[string]*wire.RolloutStatus{}
+	return func(prefix string) *wire.RolloutStatus {
+		if known[prefix] == nil && len(known) < maxStatusesForAdvice && q.MayRead(prefix) {
+			q.Prefix, q.Limit, q.Stages = prefix, 1, false
+			known[prefix] = statusOf(state, q)
+		}
+		return known[prefix]
+	}
+}
+
 // getWriteProgress says which consumers have one write of a key, or of the keys under a prefix.
 func (h *Handlers) getWriteProgress(w http.ResponseWriter, c *call.Call, name string) error {
 	revision, _, err := c.QueryNumber("write")
@@ -79,7 +101,7 @@ func (h *Handlers) getWriteProgress(w http.ResponseWriter, c *call.Call, name st
 	}
 	q := h.CompleteQuery(c.Context(), state, c.Who, rollouts.Query{Prefix: name})
 	progress := q.WriteProgress(state, revision, func() []wire.Canary { return canaries.List(state, name, q.Now, q.MayRead) })
-	progress.Read = read
+	progress.Read, progress.Advice = read, advice.ForWrite(name, progress)
 	c.Ticket.EndBuilding()
 	call.SendOK(w, progress)
 	return nil
@@ -130,9 +152,11 @@ func (h *Handlers) ListRollouts(w http.ResponseWriter, c *call.Call) error {
 	if err != nil {
 		return err
 	}
-	mayRead := func(key string) bool { return state.Allows(c.Who, fsm.RightRead, key) }
+	q := h.CompleteQuery(c.Context(), state, c.Who, rollouts.Query{})
+	latest := map[string]*wire.Rollout{}
 	var stuck, others []*wire.Rollout
-	for r := range rollouts.All(state, h.Access.Clock.Now(), mayRead) {
+	for r := range rollouts.All(state, q.Now, q.MayRead) {
+		latest[r.Prefix] = r
 		if r.Phase == wire.PhaseStuck {
 			stuck = append(stuck, r)
 		} else {
@@ -146,16 +170,17 @@ func (h *Handlers) ListRollouts(w http.ResponseWriter, c *call.Call) error {
 		}
 	}
 	page := &wire.Rollouts{Rollouts: []wire.Rollout{}, More: int64(len(all) - list.Items), Read: read}
-	trees, causes := rollouts.Trees(state, h.Access.Clock.Now(), mayRead)
+	trees, causes := rollouts.Trees(state, q.Now, q.MayRead)
 	page.Causes = causes
 	page.Unseen, page.MoreUnseen = h.Unseen.List(state, c.Who, "")
-	trees, count := canaries.AddToTrees(state, trees, limit, h.Access.Clock.Now(), mayRead)
+	trees, count := canaries.AddToTrees(state, trees, limit, q.Now, q.MayRead)
 	page.Trees, page.MoreTrees = trees, int64(count-len(trees))
 	var allCanaries []wire.Canary
 	for _, t := range page.Trees {
 		allCanaries = append(allCanaries, t.Canaries...)
 	}
 	rollouts.AdviseReleased(page.Causes, allCanaries)
+	advice.AddToList(page, latest, statusReader(state, q))
 	if err := list.Reserve(list.Bytes + len(call.AppendJSON(nil, page))); err != nil {
 		return err
 	}

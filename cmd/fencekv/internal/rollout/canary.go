@@ -9,7 +9,6 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/configuration/canaries"
 	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -62,23 +61,6 @@ func describeFailingCanary(all []wire.Canary) string {
 		return ""
 	}
 	return "; the canary " + term.Printable(describeCanary(all[0]))
-}
-
-// adviseWaiting returns further lines about the writes that wait for canaries.
-func adviseWaiting(c *cli.Caller, all []wire.Canary) string {
-	advice := trees.AdviseAccepting(c, all)
-	if slices.ContainsFunc(all, func(c wire.Canary) bool { return c.Failing && !c.Restored }) {
-		advice += "\nTo give one write to all, such as a kill switch, add --now to put, delete or rollback"
-	}
-	return advice
-}
-
-// explainCanary says why a status fails in which no running consumer refuses its keys.
-func explainCanary(c wire.Canary) string {
-	if c.State == wire.ConsumerLost {
-		return "the canary " + term.Printable(c.Name) + " has ended before it was healthy\n" + trees.AfterLostCanary
-	}
-	return "the canary " + term.Printable(c.Name) + " has failed with a write that is still in the store"
 }
 
 // awaitedUnder returns the canaries that accept overrules: those of writes under the prefix, unless the caller means

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -13,7 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
-	"github.com/fencekv/fencekv/configuration/rollouts"
+	"github.com/fencekv/fencekv/configuration/advice"
 	"github.com/fencekv/fencekv/configuration/steering"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -87,6 +88,9 @@ func showStatus(ctx context.Context, a *cli.App, c *cli.Caller, prefix string) e
 
 // printStatus returns an error with advice if the change needs attention.
 func printStatus(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.RolloutStatus) error {
+	if s.Advice == nil { // nodes of 0.12.0 send none
+		s.Advice = advice.ForStatus(s, trees.StatusReader(ctx, c))
+	}
 	if err := a.ShowResult(s, func() term.Sheet { return summarySheet(s) }); err != nil {
 		return err
 	}
@@ -96,90 +100,23 @@ func printStatus(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.Rollout
 			return err
 		}
 	}
-	if advice := adviseOverlapping(c, s); advice != "" {
-		cli.Notef(a, "warning: %s\n", advice)
+	list := s.Advice
+	if i := slices.IndexFunc(list, func(line wire.Advice) bool { return line.Code == wire.AdviceOtherRollout }); i >= 0 {
+		cli.Notef(a, "warning: %s\n", asClause(trees.RenderAdvice(c, list[i:i+1])))
+		list = slices.Concat(list[:i], list[i+1:])
 	}
-	var err error
-	failed := trees.FailedCanaries(s.Canaries)
-	switch state := changeState(s); {
-	case trees.IsContinued(s.Rollout) && s.Counts.Refused+s.Counts.Lost == 0:
-		cli.Notef(a, "%s\n", trees.AdviseContinued(c, s))
-		return nil
-	case trees.IsContinued(s.Rollout):
-		err = fmt.Errorf("not all consumers work with the current keys\n%s%s", adviseOtherCauses(ctx, c, s), trees.AdviseContinued(c, s))
-	case s.State == wire.RolloutStuck:
-		err = fmt.Errorf("the rollout is stuck: %s\n%s%s%s",
-			explainStuck(s), explainNode(s.Rollout), trees.AdviseStuckStatus(ctx, c, s), adviseContinuing(s))
-	case state == wire.RolloutRefused && trees.IsUnderWay(s.Rollout) && rollouts.CountBlamed(s.Counts) > 0:
-		err = errors.New("not all consumers work with the current keys\nThe pipeline is about to undo its change")
-	case len(failed) > 0 && s.Counts.Refused+s.Counts.Lost == 0:
-		err = fmt.Errorf("%s\n%s", explainCanary(failed[0]), trees.AdviseRefusal(ctx, c, s))
-	case len(failed) > 0, state == wire.RolloutRefused:
-		err = fmt.Errorf("not all consumers work with the current keys\n%s", trees.AdviseRefusal(ctx, c, s))
-	case state == wire.RolloutStuck:
-		err = fmt.Errorf("the change is stuck: %s made no progress for ten minutes\nRead the logs of those that are marked as lagging",
-			term.CountOf(int(s.Counts.Lagging), "consumer"))
+	switch text := trees.RenderAdvice(c, list); {
+	case text == "":
+	case list[0].Code == wire.AdviceStuck, list[0].Code == wire.AdviceFailed:
+		return cli.ExitWith(a, wire.ExitRollout, errors.New(asClause(text)))
 	default:
-		if len(s.Canaries) > 0 {
-			// The writes of a second canary are probably harmless.
-			first := slices.DeleteFunc(slices.Clone(s.Canaries), func(c wire.Canary) bool { return c.Second })
-			cli.Notef(a, "The others follow when the canary passes\n%s%s\n", trees.AdviseReleased(c, first), adviseWaiting(c, s.Canaries))
-		}
-		return nil
+		cli.Notef(a, "%s\n", text)
 	}
-	return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("%w%s", err, adviseWaiting(c, s.Canaries)))
+	return nil
 }
 
-func explainStuck(s *wire.RolloutStatus) string {
-	if s.Untested == nil {
-		return "its pipeline has ended, or lost its lock"
-	}
-	return "its change is untested, because " + term.Printable(s.Untested.Why)
-}
-
-// explainNode returns a line about an unattended rollout that no node continues now, or "".
-func explainNode(r *wire.Rollout) string {
-	switch {
-	case r.Obstacle != "":
-		return "No node continues it, because " + term.Printable(r.Obstacle) + "\n"
-	case r.Unattended:
-		return "The leader should continue it. Act only if nothing changes within a minute\n"
-	}
-	return ""
-}
-
-// adviseOtherCauses returns lines about the failures that the end of the prefix's rollout won't mend, or "".
-func adviseOtherCauses(ctx context.Context, c *cli.Caller, s *wire.RolloutStatus) string {
-	others := slices.DeleteFunc(slices.Clone(s.Causes), func(cause wire.Cause) bool {
-		return cause.Rollout != nil && cause.Rollout.Prefix == s.Prefix
-	})
-	if len(others) == 0 {
-		return ""
-	}
-	return trees.AdviseCauses(ctx, c, others) + "\n"
-}
-
-// adviseContinuing returns a further line for a stuck rollout that another run may finish, or "".
-func adviseContinuing(s *wire.RolloutStatus) string {
-	const again = "run the same apply again"
-	switch u := s.Untested; {
-	case u == nil && len(s.Causes) > 0, trees.DoOnlyCanariesFail(s):
-		return ""
-	case u == nil, u.Over && !trees.HasSickCanaries(s), u.Case == wire.UntestedRelapse:
-		return "\nTo continue it: " + again
-	}
-	return "\nTo continue it when the consumers work again: " + again
-}
-
-// adviseOverlapping names a stuck rollout above or below the prefix, for which consumers may wait. It may return "".
-func adviseOverlapping(c *cli.Caller, s *wire.RolloutStatus) string {
-	for _, r := range s.Overlapping {
-		if r.Phase == wire.PhaseStuck && r.ContinuedBy == "" && s.Counts.Waiting > 0 {
-			return "another rollout is stuck. To see it: " + trees.StatusCommand(c, r.Prefix)
-		}
-	}
-	return ""
-}
+// asClause lets a sentence that begins with an English word follow a colon.
+func asClause(sentence string) string { return strings.ToLower(sentence[:1]) + sentence[1:] }
 
 // changeState returns the state of the newest change. Without one, it returns that of the prefix.
 func changeState(s *wire.RolloutStatus) string {
@@ -207,7 +144,7 @@ func summarySheet(s *wire.RolloutStatus) term.Sheet {
 	}
 	for _, cause := range s.Causes {
 		for _, c := range cause.Suspects {
-			rows = append(rows, []string{"suspect", trees.DescribeSuspect(c)})
+			rows = append(rows, []string{"suspect", term.Printable(advice.DescribeSuspect(c))})
 		}
 	}
 	for _, hidden := range describeHidden(s) {
@@ -369,20 +306,23 @@ func listRollouts(ctx context.Context, a *cli.App, c *cli.Caller) error {
 			return err
 		}
 	}
-	const advice = "Add its prefix to this command to see what to do"
+	const addPrefix = "Add its prefix to this command to see what to do"
 	if slices.ContainsFunc(all.Rollouts, func(r wire.Rollout) bool { return r.Phase == wire.PhaseStuck && r.ContinuedBy == "" }) {
-		return cli.ExitWith(a, wire.ExitRollout, errors.New("a rollout is stuck\n"+advice))
+		return cli.ExitWith(a, wire.ExitRollout, errors.New("a rollout is stuck\n"+addPrefix))
 	}
 	if len(all.Causes) > 0 {
-		return cli.ExitWith(a, wire.ExitRollout, errors.New("not all consumers work with the current keys\n"+trees.AdviseCauses(ctx, c, all.Causes)))
+		if all.Advice == nil { // nodes of 0.12.0 send none
+			all.Advice = advice.Causes(&wire.RolloutStatus{Causes: all.Causes}, trees.StatusReader(ctx, c))
+		}
+		return cli.ExitWith(a, wire.ExitRollout, errors.New("not all consumers work with the current keys\n"+trees.RenderAdvice(c, all.Advice)))
 	}
 	for _, t := range all.Trees {
 		isStuck := t.State == wire.RolloutStuck && t.ContinuedBy == ""
 		if len(trees.FailedCanaries(t.Canaries)) > 0 {
-			return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("a canary of %s has failed\n%s", t.Prefix, advice))
+			return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("a canary of %s has failed\n%s", t.Prefix, addPrefix))
 		}
 		if isStuck || t.State == wire.RolloutRefused {
-			return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("the last change of %s is %s\n%s", t.Prefix, t.State, advice))
+			return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("the last change of %s is %s\n%s", t.Prefix, t.State, addPrefix))
 		}
 	}
 	return nil

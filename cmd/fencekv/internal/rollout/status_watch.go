@@ -9,6 +9,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/configuration/advice"
 	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -45,8 +46,8 @@ func watchStatus(ctx context.Context, a *cli.App, c *cli.Caller, prefix string) 
 			followed, line = s.Rollout.Token, s.Rollout.Phase+": "+describeConsumers(&s)
 		case changeState(&s) == wire.RolloutRolling:
 			line = term.Mark(wasUndone(&s, followed), "rolled back, ") + s.State + ": " + describeConsumers(&s) + describeFailingCanary(s.Canaries)
-			if advice := adviseOverlapping(c, &s); advice != "" {
-				line += ", and " + advice
+			if other := advice.OtherRollout(&s); other != nil {
+				line += ", and " + asClause(trees.RenderAdvice(c, other))
 			}
 		default:
 			if err := printStatus(ctx, a, c, &s); err != nil || !wasUndone(&s, followed) {

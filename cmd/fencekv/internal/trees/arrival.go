@@ -16,6 +16,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/configuration/advice"
 	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -101,13 +102,13 @@ func (w *arrival) awaitTyped(ctx context.Context) {
 		cli.Notef(w.app, "%sStopped waiting. The write is stored.\n%s%s\n", term.Mark(ctx.Err() != nil, "\n"), w.describeLacking(), w.adviseStatus())
 	case w.last.State == wire.WriteRefused:
 		cli.Notef(w.app, "%s\nThe write is stored, but the other consumers keep their values.\n%s%s%s\n", term.Printable(w.last.Summary),
-			term.Mark(w.last.Canaries[0].State == wire.ConsumerLost, AfterLostCanary+"\n"), w.adviseNow(), AdviseReleased(w.Caller, w.last.Canaries))
+			term.Mark(w.last.Canaries[0].State == wire.ConsumerLost, advice.AfterLostCanary+"\n"), w.adviseNow(), RenderAdvice(w.Caller, advice.Released(w.last.Canaries)))
 	case w.last.State == wire.WriteBlocked:
-		advice := w.adviseStatus()
+		wayOut := w.adviseStatus()
 		if len(w.last.Canaries) > 0 {
-			advice = AdviseReleased(w.Caller, w.last.Canaries)
+			wayOut = RenderAdvice(w.Caller, advice.Released(w.last.Canaries))
 		}
-		cli.Notef(w.app, "The write is stored, but does not reach all consumers.\n%s%s%s\n", w.describeLacking(), w.adviseNow(), advice)
+		cli.Notef(w.app, "The write is stored, but does not reach all consumers.\n%s%s%s\n", w.describeLacking(), w.adviseNow(), wayOut)
 	default:
 		cli.Notef(w.app, "%s\n", term.Printable(w.last.Summary))
 	}
@@ -198,9 +199,6 @@ func (w *arrival) adviseStatus() string {
 	return "To see the consumers: " + StatusCommand(w.Caller, folder)
 }
 
-// AfterLostCanary warns that a write which has killed its canary is not done yet.
-const AfterLostCanary = "After 30 seconds another instance may try the write, so take a bad one back at once"
-
 // adviseNow returns lines that say how to give the write to all. They must not be the last, which people copy in a
 // hurry. Only a put can be repeated for that, and no write passes a restore.
 func (w *arrival) adviseNow() string {
@@ -210,11 +208,11 @@ func (w *arrival) adviseNow() string {
 	case w.Urgently != "":
 		return "If the value is right, give it to all at once: " + w.Urgently + "\n"
 	}
-	advice := "With --now, a write goes to all consumers at once, without a canary.\n"
+	lines := "With --now, a write goes to all consumers at once, without a canary.\n"
 	if w.last.State == wire.WriteRefused {
-		advice = strings.TrimPrefix(AdviseAccepting(w.Caller, w.last.Canaries), "\n") + "\n" + advice
+		lines = RenderAdvice(w.Caller, advice.Accepting(w.last.Canaries)) + "\n" + lines
 	}
-	return advice
+	return lines
 }
 
 // IsLasting reports whether another try of a read would get the same refusal.

@@ -1,18 +1,9 @@
-// Shows why consumers fail, and offers the undo that the node advises. Nothing is decided here.
+// Shows why consumers fail.
 
 import { h } from "../../lib/dom.js";
 import { count, plural } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
 import { byline, reasonOf } from "./parts.js";
-import { offerTreeUndo } from "./rollback.js";
-
-// Nodes keep their text, because scripts read the JSON.
-const PLAIN_REASONS = new Map([
-  ["the service is not known to have run for long with any keys",
-    "no earlier values are known to be good"],
-  ["its keys have been written again since", "a later change has written the same keys"],
-  ["no rollback takes back only that change", "a rollback would undo other changes, too"],
-]);
 
 export function causeTitle(cause) {
   const { found, hidden, prefix, consumers, partial, first } = cause;
@@ -62,30 +53,14 @@ export function hiddenReason({ hiddenIn }) {
   return hiddenIn && h("p", `To see why, you need the right “read” on ${hiddenIn}.`);
 }
 
-export function causeDetails({ rights }, { found, hidden, suspects = [], undo = [], noUndo }) {
+export function causeDetails({ rights }, { found, hidden, suspects = [] }) {
   return [
     suspects.map((change) => h("div",
       h("p", found ? "Caused by this change of " : "Possibly caused by this change of ",
         folderLink(rights, change.prefix), ": ", reasonOf(change)),
       byline(change))),
-    noUndo && h("p", `No undo is advised, because ${PLAIN_REASONS.get(noUndo) ?? noUndo}.`),
     hidden && h("p", "To see all suspects, you need the right “read” on those prefixes."),
-    missingWriteRight(rights, undo),
   ];
-}
-
-export function missingWriteRight(rights, undo) {
-  const denied = undo.find(({ prefix }) => !rights.can("write", prefix));
-  return denied && h("p", `To undo it, you need the right “write” on ${denied.prefix}.`);
-}
-
-export function undoButtons(context, { undo = [] }, refresh) {
-  return undo.filter(({ prefix }) => context.rights.can("write", prefix)).map(({ prefix, only }) =>
-    h("button", {
-      "data-key": `undo ${prefix}`,
-      "aria-label": `Roll back the bad change of ${prefix}`,
-      onclick: () => offerTreeUndo(context, prefix, only).finally(refresh),
-    }, undo.length > 1 ? `Roll back ${prefix}` : "Roll back"));
 }
 
 export function folderLink(rights, prefix) {

@@ -2,7 +2,7 @@
 
 import { h, render } from "../../lib/dom.js";
 import { poll } from "../../lib/poll.js";
-import { forcingAdvice, spreadOffer, undoAdvice } from "./canaries.js";
+import { adviceLines } from "./advice.js";
 
 const STATES = {
   spreading: ["It is on its way to the consumers", "accent"],
@@ -25,24 +25,13 @@ export function progressView(context, { resource, revision }, ended, leave) {
     if (FINAL.includes(progress.state)) ended.abort();
     if (!Object.hasOwn(STATES, progress.state)) return render(element);
     const [title, tone] = STATES[progress.state];
-    const failing = progress.canaries?.filter((canary) => canary.failing) ?? [];
-    const isInDoubt = failing.length > 0 || progress.failing > 0;
+    const isInDoubt = progress.failing > 0 || progress.canaries?.some(({ failing }) => failing);
     const onclick = ({ target }) => target.closest("button, a") && leave();
     return render(element,
       h("div", { class: `notice ${isInDoubt && tone !== "danger" ? "warn" : tone}`, onclick },
         h("strong", title),
         h("p", progress.summary),
-        tone === "danger" && waysOut(progress, failing)));
-  }
-
-  function waysOut({ state, now, deleted }, failing) {
-    const refresh = () => {}; // the page polls by itself
-    if (now || failing.length === 0) return null; // no canary holds it back
-    const rollback = undoAdvice(context, failing, refresh);
-    const canBeRepeated = !resource.endsWith("/") && !deleted;
-    if (canBeRepeated) return [rollback, spreadOffer(context, resource, refresh)];
-    // The canaries that block a write fail with other writes, which an accept would spread too.
-    return [rollback, state === "refused" && forcingAdvice(context, failing, refresh)];
+        adviceLines(context, progress.advice ?? [], () => {}))); // the page polls by itself
   }
 
   function onError(error) {

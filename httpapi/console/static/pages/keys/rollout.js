@@ -5,15 +5,13 @@
 
 import { numbered } from "../../lib/copy.js";
 import { h, render } from "../../lib/dom.js";
-import { count, plural, time } from "../../lib/format.js";
+import { count, time } from "../../lib/format.js";
 import { badge } from "../../lib/ui.js";
+import { adviceLines, endButtons } from "./advice.js";
 import { hasFailed, hasFailingTrial, isAboutCanary, trialsText } from "./canaries.js";
-import { causeDetails, causeTitle, folderLink, hiddenReason, undoButtons } from "./causes.js";
-import { offerEnding } from "./endrollout.js";
+import { causeDetails, causeTitle, folderLink, hiddenReason } from "./causes.js";
 import { authorOf, byline, reasonOf } from "./parts.js";
 import { note } from "./value.js";
-
-/** @typedef {{working: number, sickCanaries?: number, lasting?: boolean}} HeldBack */
 
 const MAX_CONSUMERS = 12;
 
@@ -59,9 +57,12 @@ export class Rollout {
 
   #card(status) {
     const { revision, counts, consumers, rollout, change, causes = [], overlapping = [] } = status;
-    const { canaries } = status;
+    const { canaries, advice = [] } = status;
     const state = rollout?.continuedBy ? "continued" : change?.state ?? status.state;
-    const stuck = whyStuck(status);
+    const hasNotice = (cause) => cause && !isAboutCanary(cause, canaries);
+    const lines = (test) =>
+      adviceLines(this.#context, advice.filter(test), this.#refresh, this.#prefix);
+    const remaining = lines((line) => !hasNotice(causes[line.cause - 1]));
     const present = CONSUMER_STATES.filter((each) => counts[each] > 0);
     const others = present.reduce((sum, each) => sum + counts[each], 0) - consumers.length;
     const part = (each) => h("div", { class: STATES[each][1], style: { flex: counts[each] } });
@@ -77,30 +78,17 @@ export class Rollout {
           changeSummary(status),
           h("div", { class: "row" }, endButtons(this.#context, status, this.#refresh))),
         isUnfinished(rollout) && rollout.stage && stageLine(rollout.stage),
-        causes.filter((cause) => !isAboutCanary(cause, canaries))
-          .map((cause) => this.#cause(inLightOf(status, cause), overlapping)),
-        canaries && h("div", { class: `notice ${trialTone(status)}` },
-          trialsText(this.#context, { canaries, causes, change }, this.#refresh)),
+        causes.map((cause, i) => hasNotice(cause) && h("div", { class: "notice danger" },
+          h("strong", causeTitle(cause)), causeDetails(this.#context, cause),
+          lines((line) => line.cause === i + 1))),
         overlapping.map((other) => this.#otherRollout(other)),
-        stuck &&
-          h("div", { class: state === "continued" ? "notice" : "notice danger" },
-            h("p", stuck), wayOn(status, isBlamed(counts))),
+        (canaries || remaining.length > 0) && h("div", { class: `notice ${toneOf(status)}` },
+          canaries && trialsText({ canaries, causes, change }), remaining),
         rollout && !isUnfinished(rollout) && !(change?.revision > rollout.recorded) &&
           ending(rollout)),
       h("ul", { "aria-label": "Consumers" }, consumers.map((each) => consumerItem(each, revision))),
       hiddenNotes(consumers),
       others > 0 && note(`And ${count(others)} more. Those in trouble come first.`));
-  }
-
-  #cause(cause, overlapping) {
-    const { rollout } = cause;
-    const node = overlapping.find(({ prefix }) => prefix === rollout?.prefix)?.continuedBy;
-    const advice = node ? `Node ${node} is about to undo` : "To undo it, abort";
-    return h("div", { class: "notice danger row spread" },
-      h("div", h("strong", causeTitle(cause)), causeDetails(this.#context, cause),
-        rollout && rollout.prefix !== this.#prefix && h("p", advice, " the rollout of ",
-          folderLink(this.#context.rights, rollout.prefix), ".")),
-      h("div", { class: "row" }, undoButtons(this.#context, cause, this.#refresh)));
   }
 
   #otherRollout({ prefix, phase, continuedBy }) {
@@ -109,8 +97,8 @@ export class Rollout {
   }
 }
 
-function trialTone(status) {
-  if (status.canaries.some(hasFailed)) return "danger";
+function toneOf(status) {
+  if (status.advice?.[0].code === "stuck" || status.canaries?.some(hasFailed)) return "danger";
   return hasFailingTrial(status) ? "warn" : "";
 }
 
@@ -125,7 +113,7 @@ function hiddenNotes(consumers) {
   ];
 }
 
-/** @param {{counts: any, heldBack?: HeldBack}} status */
+/** @param {{counts: any, heldBack?: {working: number}}} status */
 export function countsText({ counts, heldBack }) {
   const present = CONSUMER_STATES.filter((each) => counts[each] > 0);
   const text = present.map((each) => `${count(counts[each])} ${each}`).join(" · ");
@@ -134,109 +122,12 @@ export function countsText({ counts, heldBack }) {
   return `${text} (${count(heldBack.working)} ${work} with the previous values)`;
 }
 
-/**
- * Drops a cause's doubt about the stuck change, once only the consumers with that change fail.
- * @param {{rollout?: any, heldBack?: HeldBack}} status
- * @param {any} cause
- */
-export function inLightOf({ rollout, heldBack }, cause) {
-  const isSuspected = cause.suspects?.some(({ revision }) => revision === rollout?.revision);
-  return heldBack?.lasting && isSuspected && !cause.found ? { ...cause, noUndo: undefined } : cause;
-}
-
 /** Names the change that consumers react to. A rollout that has ended may be long before it. */
 export function changeSummary({ change, rollout }) {
   const summary = (made, label) => h("div", h("p", label, reasonOf(made)), byline(made));
   return h("div",
     change && summary(change, "Last change: "),
     isUnfinished(rollout) && !change?.rollout && summary(rollout, "Rollout: "));
-}
-
-/** @param {{rollout?: any, counts: any, untested?: {why: string, over?: boolean}}} status */
-export function whyStuck({ rollout, counts, untested }) {
-  if (rollout?.continuedBy) {
-    return `The pipeline is gone, so node ${rollout.continuedBy} continues the rollout.`;
-  }
-  if (rollout?.phase === "stuck" && untested) {
-    return `The change is untested, because ${untested.why}. ` +
-      `${untested.over ? "That is over. " : ""}Its values are still in the store.`;
-  }
-  if (rollout?.phase === "stuck") {
-    return "The pipeline died before the rollout ended. Its values are still in the store.";
-  }
-  return counts.lagging > 0 &&
-    `${plural(counts.lagging, "consumer")} did not start using the change within ten minutes.`;
-}
-
-/**
- * Says how a stuck rollout can end.
- * @param {Parameters<typeof nextRun>[0] & {rollout?: any}} status
- * @param {boolean} [blamed] whether consumers fail because of its change
- */
-export function wayOn(status, blamed = false) {
-  const { rollout } = status;
-  if (rollout?.phase !== "stuck") return undefined;
-  if (rollout.continuedBy) {
-    return h("p",
-      blamed ? "It is about to undo the change. " : "It will undo the change if that is bad. ",
-      h("strong", "Nobody has to act."),
-      " An abort, an accept or the next job still wins over the node.");
-  }
-  const node = whatNodesDo(rollout);
-  return [node && h("p", node), nextRun(status, blamed)];
-}
-
-/** @param {{unattended?: boolean, obstacle?: string}} rollout */
-function whatNodesDo({ unattended, obstacle }) {
-  if (obstacle) return `No node continues it, because ${obstacle}.`;
-  return unattended &&
-    "The leader should continue it. Act only if nothing changes within a minute.";
-}
-
-/**
- * Says how a pipeline gets past a stuck rollout.
- * @param {{untested?: {case: string, over?: boolean}, cures?: boolean, heldBack?: HeldBack,
- *   failingChecks?: object}} status
- * @param {boolean} blamed
- */
-function nextRun({ untested, cures, heldBack, failingChecks }, blamed) {
-  const command = h("code", "fencekv apply");
-  if (blamed) return h("p", "Revert or correct the files, and run ", command, " with them.");
-  const cureWarning = cures &&
-    "A service has recovered with this change, and an abort may make it sick again. ";
-  if (heldBack?.lasting) {
-    return h("p", h("strong", "The change is probably bad: "), "the health check fails in ",
-      `${plural(heldBack.sickCanaries, "consumer")} with it, and passes without it. `, cureWarning,
-      cures ? "Correct" : "Revert or correct", " the files, and run ", command,
-      " with them. The same files would give the change to further consumers.");
-  }
-  const isOngoing = untested && !untested.over && untested.case !== "relapse";
-  const mustWait = isOngoing || heldBack?.sickCanaries || failingChecks;
-  return h("p", cureWarning,
-    heldBack?.sickCanaries && "Consumers without the change have just recovered. " +
-      "If those with it still fail in 20 seconds, revert it. ",
-    mustWait ? "When the consumers work again, run " : "Run ", command,
-    " with the same files to continue. With corrected files, you can run it at any time.");
-}
-
-/** Offers to end an unfinished rollout. If a right is missing, the node's refusal names it. */
-export function endButtons(context, status, refresh) {
-  const { prefix, change, rollout, counts, blamed, heldBack, failingChecks } = status;
-  if (!isUnfinished(rollout) || !context.rights.can("write", prefix)) return [];
-  const button = (text, action) => {
-    const onclick = () => offerEnding(context, { rollout, change }, action).finally(refresh);
-    const label = `${text} the rollout of ${prefix}`;
-    return h("button", { "data-key": text, "aria-label": label, onclick }, text);
-  };
-  // Accepting would give all consumers what has failed in a stage.
-  const failed = blamed || isBlamed(counts) || heldBack?.sickCanaries || failingChecks;
-  if (rollout.stage && failed) return [button("Abort", "abort")];
-  return [button("Abort", "abort"), button("Accept", "accept")];
-}
-
-/** @param {{refused?: number, lost?: number, unrelated?: number}} counts */
-function isBlamed({ refused = 0, lost = 0, unrelated = 0 } = {}) {
-  return refused + lost > unrelated;
 }
 
 function isUnfinished(rollout) {

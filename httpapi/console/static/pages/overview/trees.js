@@ -3,13 +3,12 @@
 import { h } from "../../lib/dom.js";
 import { plural } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
+import { adviceLines, endButtons } from "../keys/advice.js";
 import { hasFailed, hasFailingTrial, isAboutCanary, trialsText } from "../keys/canaries.js";
 import {
-  causeDetails, causeTitle, countCrashed, hiddenReason, isSickness, undoButtons,
+  causeDetails, causeTitle, countCrashed, hiddenReason, isSickness,
 } from "../keys/causes.js";
-import {
-  changeSummary, countsText, endButtons, howItEnded, inLightOf, wayOn, whyStuck,
-} from "../keys/rollout.js";
+import { changeSummary, countsText, howItEnded } from "../keys/rollout.js";
 
 const DAY_MS = 86_400_000;
 const DROPPED = "A consumer that stops reporting has died, or can't use the cluster. " +
@@ -21,7 +20,7 @@ const BAKING = "Baking means that the pipeline watches the consumers for a while
  * Returns one finding for each cause of refusals, one for each folder with another problem, and one
  * for each rollout that its pipeline did not end.
  */
-export function treeFindings(context, { rollouts, trees, causes = [] }) {
+export function treeFindings(context, { rollouts, trees, causes = [], advice = [] }) {
   const statusOf = (prefix) => ({
     ...trees.find((tree) => tree.prefix === prefix),
     prefix,
@@ -38,18 +37,20 @@ export function treeFindings(context, { rollouts, trees, causes = [] }) {
     if (failed.length > 0 && state !== "stuck") return true;
     return state === "refused" || causes.some(({ rollout }) => rollout?.prefix === prefix);
   };
-  const failing = trees.filter((tree) => tree.heldBack?.lasting).map((t) => statusOf(t.prefix));
-  const revised = (cause) => failing.reduce((each, status) => inLightOf(status, each), cause);
   return [
-    ...causes.filter((cause) => !isAboutCanary(cause, canaries))
-      .map((cause) => causeFinding(context, revised(cause), statusOf)),
+    ...causes.map((cause, i) => !isAboutCanary(cause, canaries) &&
+      causeFinding(context, cause, advice.filter((line) => line.cause === i + 1), statusOf)),
     ...trees.map((tree) => !isExplained(tree) && treeFinding(context, statusOf(tree.prefix))),
     ...rollouts.filter(wasEndedByOthers).sort((a, b) => b.recorded - a.recorded).map(endingFinding),
   ].filter(Boolean);
 }
 
-function causeFinding(context, cause, statusOf) {
+function causeFinding(context, cause, advice, statusOf) {
   const { prefix, first, suspects, noUndo, rollout } = cause;
+  // The rollout that is to blame has no finding of its own, so its advice is shown here.
+  const status = rollout ? statusOf(rollout.prefix) : {};
+  const isNew = ({ text }) => !advice.some((line) => line.text === text);
+  const lines = [...(status.advice ?? []).filter(isNew), ...advice];
   return {
     id: `cause ${prefix} ${suspects?.[0].revision ?? noUndo}`,
     tone: "danger",
@@ -60,14 +61,9 @@ function causeFinding(context, cause, statusOf) {
       first.reason && h("pre", `${first.name}: ${first.reason}`),
       hiddenReason(first),
       causeDetails(context, cause),
-      rollout && h("p",
-        whyStuck({ rollout: statusOf(rollout.prefix).rollout ?? rollout, counts: {} }) ||
-        "The pipeline is about to undo it."),
-      rollout && wayOn(statusOf(rollout.prefix), true),
+      adviceLines(context, lines, context.refresh, status.rollout?.prefix),
     ],
-    actions: () => (rollout
-      ? endButtons(context, { ...statusOf(rollout.prefix), blamed: true }, context.refresh)
-      : undoButtons(context, cause, context.refresh)),
+    actions: () => endButtons(context, status, context.refresh),
   };
 }
 
@@ -97,9 +93,8 @@ function treeFinding(context, status) {
     title,
     link: href("keys", { key: prefix }),
     details: () => [
-      trialsText(context, status, context.refresh),
-      h("p", whyStuck(status)),
-      wayOn(status),
+      trialsText(status),
+      adviceLines(context, status.advice ?? [], context.refresh, prefix),
       label === "Dropped" ? h("p", DROPPED) : !isOfCanary && changeSummary(status),
       label === "Baking" && h("p", BAKING),
       h("p", { class: "muted small" }, `Consumers: ${countsText(status) || "none"}`),

@@ -1,0 +1,197 @@
+package advice
+
+import (
+	"slices"
+
+	"github.com/fencekv/fencekv/configuration/rollouts"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// IsContinued reports whether there is a stuck rollout that a node continues.
+func IsContinued(r *wire.Rollout) bool {
+	return r != nil && r.Phase == wire.PhaseStuck && r.ContinuedBy != ""
+}
+
+// Continued replaces the advice for a stuck rollout while a node continues it. It advises no undo.
+func Continued(r *wire.Rollout, isBlamed bool) List {
+	plan := "will finish or undo it"
+	if isBlamed {
+		plan = "is about to undo its change"
+	}
+	return slices.Concat(
+		say(wire.AdviceWait, "The pipeline is gone. Node %s continues the rollout, and %s", r.ContinuedBy, plan),
+		say(wire.AdviceWait, "Nobody has to act. An abort, an accept or the next job still wins over the node"),
+		show(wire.AdviceInspect, "To follow it", wire.DoWatch, r.Prefix))
+}
+
+func explainStuck(s *wire.RolloutStatus) List {
+	why := "its pipeline has ended, or lost its lock"
+	if s.Untested != nil {
+		why = "its change is untested, because " + s.Untested.Why
+	}
+	list := say(wire.AdviceStuck, "The rollout is stuck: %s", why)
+	switch r := s.Rollout; {
+	case r.Obstacle != "":
+		return append(list, say(wire.AdviceCaution, "No node continues it, because %s", r.Obstacle)...)
+	case r.Unattended:
+		return append(list, say(wire.AdviceWait, "The leader should continue it. Act only if nothing changes within a minute")...)
+	}
+	return list
+}
+
+// Stuck says how to end the stuck rollout of a status.
+func Stuck(s *wire.RolloutStatus, read Reader) List {
+	switch {
+	case IsContinued(s.Rollout):
+		return Continued(s.Rollout, rollouts.CountBlamed(s.Counts) > 0)
+	case s.HeldBy != s.Prefix: // any apply gets through
+		return ending(s, read)
+	}
+	return append(ending(s, read), say(wire.AdviceRerun, "To replace it with a correction: run apply with the corrected files")...)
+}
+
+// ending leaves out the abort if that could undo a good change, and heal nobody.
+func ending(s *wire.RolloutStatus, read Reader) List {
+	switch {
+	case len(s.Causes) == 0:
+		return endingWithoutCause(s)
+	case slices.ContainsFunc(s.Causes, func(c wire.Cause) bool { return c.Found }):
+		return Causes(s, read)
+	case doOnlyCanariesFail(s):
+		return revert(s, read)
+	}
+	list := append(Causes(s, read), say(wire.AdviceCaution, "The stuck rollout may be a good change, so find the cause before you abort or accept it")...)
+	switch {
+	case hasSickCanaries(s):
+		return append(list, say(wire.AdviceCaution, "Consumers without the change have just recovered. If those with it still fail in 20 seconds, revert it")...)
+	case slices.ContainsFunc(s.Causes, func(c wire.Cause) bool { return c.Sick > 0 }):
+		return append(list, say(wire.AdviceCaution, "If consumers still fail their health check after you have mended the cause, the change may be bad too. Then abort it")...)
+	}
+	return list
+}
+
+func endingWithoutCause(s *wire.RolloutStatus) List {
+	prefix, revision := s.Prefix, s.Rollout.Revision
+	switch {
+	case s.Cures:
+		return append(say(wire.AdviceCaution, "A service has recovered with this change, and an undo may make it sick again"), accept(prefix, revision))
+	case s.FlapsAlone:
+		return append(say(wire.AdviceCaution, "A consumer has failed three health checks with the change, and none without it has"), AbortOnly(prefix, revision)...)
+	case s.FailingChecks != nil:
+		return append(say(wire.AdviceCaution, "%s has not passed its health check yet, so the change may be bad", s.FailingChecks.Name), AbortOrAccept(prefix, revision)...)
+	}
+	return AbortOrAccept(prefix, revision)
+}
+
+// revert is for a change that no cause blames, because its canaries were sick before they got it.
+func revert(s *wire.RolloutStatus, read Reader) List {
+	list := slices.Concat(
+		causes(s, read, func(c wire.Cause) bool { return isProbablyBad(s, c) }),
+		say(wire.AdviceCaution, "The change is probably bad: the health check fails in %s with it, and passes without it", consumers(s.HeldBack.SickCanaries)),
+		say(wire.AdviceCaution, "The same apply would give it to further consumers. Run that only if the failing machines are broken"))
+	if s.Cures {
+		return append(list, say(wire.AdviceCaution, "Another service has recovered with this change, and an undo may make it sick again")...)
+	}
+	return slices.Concat(list, say(wire.AdviceRerun, "To revert it: run apply with the files from before the change"), List{abort(s.Prefix, s.Rollout.Revision)})
+}
+
+// isProbablyBad reports whether a cause only suspects the stuck change of s, although just the consumers with that
+// change fail. s may be nil.
+func isProbablyBad(s *wire.RolloutStatus, c wire.Cause) bool {
+	if s == nil || c.Found || !doOnlyCanariesFail(s) {
+		return false
+	}
+	return slices.ContainsFunc(c.Suspects, func(suspect wire.SuspectChange) bool { return suspect.Revision == s.Rollout.Revision })
+}
+
+// hasSickCanaries reports whether a service of a stuck rollout is sick with the change, and works without it.
+func hasSickCanaries(s *wire.RolloutStatus) bool {
+	return s.HeldBack != nil && s.HeldBack.SickCanaries > 0
+}
+
+// doOnlyCanariesFail is like hasSickCanaries, but the canaries have had the time to recover from an outage too.
+func doOnlyCanariesFail(s *wire.RolloutStatus) bool { return hasSickCanaries(s) && s.HeldBack.Lasting }
+
+// stuckCause is for a cause in s whose change is that of a stuck rollout.
+func stuckCause(s *wire.RolloutStatus, r *wire.RolloutRef, read Reader) List {
+	for _, other := range s.Overlapping { // which needs no right to read that prefix
+		if other.Prefix == r.Prefix && other.ContinuedBy != "" {
+			return Continued(&wire.Rollout{Prefix: r.Prefix, ContinuedBy: other.ContinuedBy}, true)
+		}
+	}
+	if r.Prefix != s.Prefix {
+		s = read(r.Prefix)
+	}
+	end := AbortOrAccept
+	switch {
+	case s == nil:
+		end = AbortOnly // it may have stages
+	case IsContinued(s.Rollout):
+		return Continued(s.Rollout, true)
+	case HasFailedInStages(s):
+		end = AbortOnly
+	}
+	return append(say(wire.AdviceCause, "Its rollout is stuck"), end(r.Prefix, r.Revision)...)
+}
+
+// rerun is for a stuck rollout that another run may finish.
+func rerun(s *wire.RolloutStatus) List {
+	const again = "run the same apply again"
+	switch u := s.Untested; {
+	case u == nil && len(s.Causes) > 0, doOnlyCanariesFail(s):
+		return nil
+	case u == nil, u.Over && !hasSickCanaries(s), u.Case == wire.UntestedRelapse:
+		return say(wire.AdviceRerun, "To continue it: "+again)
+	}
+	return say(wire.AdviceRerun, "To continue it when the consumers work again: "+again)
+}
+
+// OtherRollout names a stuck rollout above or below the prefix, for which consumers may wait.
+func OtherRollout(s *wire.RolloutStatus) List {
+	for _, r := range s.Overlapping {
+		if r.Phase == wire.PhaseStuck && r.ContinuedBy == "" && s.Counts.Waiting > 0 {
+			return show(wire.AdviceOtherRollout, "Another rollout is stuck. To see it", wire.DoStatus, r.Prefix)
+		}
+	}
+	return nil
+}
+
+// options leaves out the accept if that would give all consumers a change that fails in its stage.
+func options(s *wire.RolloutStatus) List {
+	r := s.Rollout
+	if r == nil || !rollouts.IsUnfinished(r.Phase) {
+		return nil
+	}
+	option := func(action string) wire.Advice {
+		return wire.Advice{Code: wire.AdviceOption, Action: action, Prefix: s.Prefix, Revision: r.Revision}
+	}
+	isInDoubt := rollouts.CountBlamed(s.Counts) > 0 || hasSickCanaries(s) || s.FailingChecks != nil || s.FlapsAlone
+	if r.Stage != nil && isInDoubt {
+		return List{option(wire.DoAbort)}
+	}
+	return List{option(wire.DoAbort), option(wire.DoAccept)}
+}
+
+// HasFailedInStages reports whether a rollout in stages is unfinished, and a consumer has refused or died.
+func HasFailedInStages(s *wire.RolloutStatus) bool {
+	r := s.Rollout
+	return r != nil && r.Stage != nil && rollouts.IsUnfinished(r.Phase) && rollouts.CountBlamed(s.Counts) > 0
+}
+
+// AbortOrAccept says how to end the stuck rollout of a revision.
+func AbortOrAccept(prefix string, revision uint64) List {
+	return List{abort(prefix, revision), accept(prefix, revision)}
+}
+
+// AbortOnly replaces AbortOrAccept if a stage has failed.
+func AbortOnly(prefix string, revision uint64) List {
+	return append(List{abort(prefix, revision)}, say(wire.AdviceCaution, "Accepting it would give all consumers a change that has failed")...)
+}
+
+func abort(prefix string, revision uint64) wire.Advice {
+	return wire.Advice{Code: wire.AdviceUndo, Text: "To undo it", Action: wire.DoAbort, Prefix: prefix, Revision: revision}
+}
+
+func accept(prefix string, revision uint64) wire.Advice {
+	return wire.Advice{Code: wire.AdviceKeep, Text: "To keep it", Action: wire.DoAccept, Prefix: prefix, Revision: revision}
+}

@@ -1,0 +1,99 @@
+package advice
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// Commander builds a command like shell.Command, and adds the flags that reach the cluster.
+type Commander interface {
+	Advise(format string, args ...any) string
+}
+
+// Command returns the command that does the action of a, or "" if there is none.
+func Command(c Commander, a wire.Advice) string {
+	switch a.Action {
+	case wire.DoAbort, wire.DoAccept: // with the revision, it never ends a later rollout
+		return c.Advise("fencekv rollout "+a.Action+" %s --revision %d", a.Prefix, a.Revision)
+	case wire.DoRollback:
+		return c.Advise("fencekv rollback %s --only %s", a.Prefix, JoinRevisions(a.Only))
+	case wire.DoRollbackKey:
+		return c.Advise("fencekv rollback %s v%d", a.Key, a.Version)
+	case wire.DoDelete:
+		return c.Advise("fencekv delete %s", a.Key)
+	case wire.DoHistory:
+		return c.Advise("fencekv history %s", a.Prefix)
+	case wire.DoStatus:
+		return c.Advise("fencekv rollout status %s", a.Prefix)
+	case wire.DoWatch:
+		return c.Advise("fencekv rollout status %s --watch", a.Prefix)
+	}
+	return ""
+}
+
+// Lines returns a list for a terminal. printable escapes each text, because those quote what users have written.
+func Lines(c Commander, list List, printable func(string) string) (lines []string) {
+	for _, a := range list {
+		switch command := Command(c, a); {
+		case a.Code == wire.AdviceOption:
+		case command == "":
+			lines = append(lines, printable(a.Text))
+		default:
+			lines = append(lines, printable(a.Text)+": "+command)
+		}
+	}
+	return lines
+}
+
+// DescribeSuspect returns a text such as "revision 7 of app/ by ci, 2026-01-02T03:04:05Z: faster".
+func DescribeSuspect(c wire.SuspectChange) string {
+	text := fmt.Sprintf("revision %d of %s", c.Revision, c.Prefix)
+	if author := cmp.Or(c.Person.As(c.Author), c.Holder); author != "" {
+		text += " by " + author
+	}
+	if c.Reason == "" {
+		return text + ", " + c.At
+	}
+	return text + ", " + c.At + ": " + c.Reason
+}
+
+// JoinRevisions returns revisions as --only takes them.
+func JoinRevisions(revisions []uint64) string {
+	var words []string
+	for _, revision := range revisions {
+		words = append(words, wire.FormatNumber(revision))
+	}
+	return strings.Join(words, ",")
+}
+
+func say(code, format string, args ...any) List {
+	return List{{Code: code, Text: fmt.Sprintf(format, args...)}}
+}
+
+// show points to something to read about a prefix.
+func show(code, text, action, prefix string) List {
+	return List{{Code: code, Text: text, Action: action, Prefix: prefix}}
+}
+
+func distinct(all List) (list List) {
+	for _, a := range all {
+		if !slices.ContainsFunc(list, func(other wire.Advice) bool { return reflect.DeepEqual(a, other) }) {
+			list = append(list, a)
+		}
+	}
+	return list
+}
+
+func consumers(n int64) string { return count(n, "consumer") }
+
+func count(n int64, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
