@@ -131,7 +131,7 @@ func Unfilled(s *wire.RolloutStatus) int { return int(trialsOf(s).Unfilled) }
 // Survivors returns nil unless the node has allowed orderly stops.
 func Survivors(s *wire.RolloutStatus) []wire.Survivors { return trialsOf(s).Survivors }
 
-// CountStarting returns how many successors of recycled workers have yet to pass their first check.
+// CountStarting returns the sum of wire.Survivors.Starting.
 func CountStarting(s *wire.RolloutStatus) (n int64) {
 	for _, service := range Survivors(s) {
 		n += service.Starting
