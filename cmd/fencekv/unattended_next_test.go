@@ -104,10 +104,16 @@ func TestAdviceKeepsFlag(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.fencekv("diff "+s.files(goodMerge)+" --unattended --out "+s.t.TempDir()+"/plan"+s.asCI, "", 0, "fencekv apply --unattended ")
 		s.killAfter(5*time.Second, goodMerge, "")
-		for s.rollout().Phase != wire.PhaseStuck {
-			time.Sleep(100 * time.Millisecond)
+		admin := s.admin()
+		defer admin.Close()
+		lease, err := admin.Lock(s.t.Context(), "app/", client.LockOptions{Wait: time.Minute}) // the leader doesn't continue beside it
+		if err != nil {
+			s.t.Fatal(err)
 		}
 		s.fencekv("rollout status app/"+s.asCI, "", wire.ExitRollout, "the same apply again")
+		if err := lease.Release(s.t.Context()); err != nil {
+			s.t.Fatal(err)
+		}
 		s.merge(goodMerge, "").ends(0, "rolled out")
 	})
 }
