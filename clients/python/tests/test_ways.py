@@ -19,7 +19,7 @@ from fencekv._call import Answer, Call, Copy, Kind
 from fencekv._cancel import Cancelled, Scope
 from fencekv._failure import Failure, Skipped
 from fencekv._files import Lane
-from fencekv._names import Names
+from fencekv._names import Names, _Lookup
 from fencekv._way import State
 from support import PATIENCE, in_thread, wait_for
 
@@ -327,6 +327,21 @@ class Lookups(Simulated):
         self.assertEqual(in_thread(self.resolve, tls=True).result(PATIENCE), OLD)
         self.answers.put(NEW)
         wait_for(lambda: self.resolve(tls=True) == NEW)
+
+    def test_answer_in_the_middle_of_a_try_serves_it(self) -> None:
+        self.give_up()
+        self.now += 0.3
+        name = self.names._names["kv.test"]
+
+        def answer_first(host: str) -> _Lookup:
+            self.answers.put(OLD)
+            wait_for(lambda: not name._lookups)
+            return _Lookup(host)
+
+        self.patch("fencekv._names._Lookup", answer_first)
+        self.addCleanup(self.answers.put, NEW)
+        self.assertEqual(in_thread(self.resolve).result(PATIENCE), OLD)
+        self.assertEqual(self.asked, ["kv.test"])
 
     def test_lookup_that_hangs_lapses(self) -> None:
         self.give_up()

@@ -75,10 +75,11 @@ class _Name:
 
     def look_up(self) -> _Lookup | None:
         """Return the lookup to wait for, or None if the last answer is still fresh."""
+        running = self._lookups.get(os.getpid())  # first, because it may end at any moment
         if time.monotonic() < self._fresh_until:
             return None
         new = _Lookup(self._host)
-        lookup = self._lookups.setdefault(os.getpid(), new)
+        lookup = running or self._lookups.setdefault(os.getpid(), new)
         if lookup.age() > _LAPSE_AFTER:
             lookup = self._lookups[os.getpid()] = new
         if lookup is new:
