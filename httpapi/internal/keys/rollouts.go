@@ -42,7 +42,8 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 	status.Advice = advice.ForStatus(status, statusReader(state, q))
 	if stages {
 		leader, _ := h.Watches.Node.Leader()
-		status.Stages.LeaderSteers = releases.AreKept(state, leader)
+		// The state learns the release of a node only a moment after its start.
+		status.Stages.LeaderSteers = h.Watches.Node.IsLeader() || releases.AreKept(state, leader)
 	}
 	list := call.JsonList{Call: c}
 	for _, consumer := range status.Consumers {

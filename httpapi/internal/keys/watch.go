@@ -32,6 +32,7 @@ const (
 // Watches serves watches and long polls, until the node shuts down.
 type Watches struct {
 	Node interface {
+		IsLeader() bool
 		Watch(ctx context.Context, prefix string, after uint64) (*watch.Watcher, error)
 		WatchListed(ctx context.Context, prefix string, after uint64) (*watch.Watcher, error)
 		Recent(after, upTo uint64) ([]*watch.Event, bool)
