@@ -411,7 +411,11 @@ func (w *world) checkReach(p *program) {
 			continue
 		}
 		if reached := c.reached(w.instances("")); c.exceeds(len(c.stages), reached) {
-			w.running.Go(func() { w.checkUnannouncedStage(c, reached) })
+			w.withOpenStage(c, func(stage int) {
+				if c.exceeds(stage, reached) {
+					w.breaks(stagesHoldBack, "%s has reached %d instances in stage %d", c.value, reached, stage)
+				}
+			})
 		}
 		s := p.life.service
 		hadCanary := s.has(func(other *program) bool {
@@ -429,20 +433,21 @@ func (c *fleetChange) exceeds(stage, reached int) bool {
 	return stage <= len(sizes) && reached > c.places(sizes[:stage])
 }
 
-// checkUnannouncedStage asks the store, because the leader opens a stage a moment before the job can announce it.
-func (w *world) checkUnannouncedStage(c *fleetChange, reached int) {
-	s, err := w.viewers["admin"].RolloutStatus(w.t.Context(), c.prefix())
-	if w.t.Context().Err() != nil {
-		return
-	}
-	w.locked(func() {
-		stage := len(c.stages)
-		if err == nil && s.Rollout.Revision == c.revision {
-			stage = int(s.Rollout.Stage.Number)
+// withOpenStage asks the store for the stage of a change, because the leader opens one a moment before the job can
+// announce it. It calls check later, with w.mu.
+func (w *world) withOpenStage(c *fleetChange, check func(stage int)) {
+	w.running.Go(func() {
+		s, err := w.viewers["admin"].RolloutStatus(w.t.Context(), c.prefix())
+		if w.t.Context().Err() != nil {
+			return
 		}
-		if c.exceeds(stage, reached) {
-			w.breaks(stagesHoldBack, "%s has reached %d instances in stage %d", c.value, reached, stage)
-		}
+		w.locked(func() {
+			stage := len(c.stages)
+			if err == nil && s.Rollout.Revision == c.revision {
+				stage = int(s.Rollout.Stage.Number)
+			}
+			check(stage)
+		})
 	})
 }
 
@@ -632,7 +637,11 @@ func (w *world) checkCaches() {
 		for _, i := range w.instances(c.layer) {
 			cache, _ := os.ReadFile(i.file(".cache")) // most have none
 			if bytes.Contains(cache, []byte(`"`+c.value+`"`)) {
-				w.breaks(stagesHoldBack, "the cache of %s has %s in stage %d", i.name, c.value, len(c.stages))
+				w.withOpenStage(c, func(stage int) {
+					if stage <= len(strings.Split(c.method, ",")) {
+						w.breaks(stagesHoldBack, "the cache of %s has %s in stage %d", i.name, c.value, stage)
+					}
+				})
 			}
 		}
 	}
