@@ -150,8 +150,13 @@ func (r *Reporter) advanceHealth() {
 		h.cancel()
 	}
 	if begins {
-		ctx, cancel := context.WithDeadline(context.Background(), h.timeout)
-		h.cancel = cancel
+		deadline := h.timeout
+		ctx, cancel := context.WithDeadline(context.Background(), deadline)
+		h.cancel = func() {
+			if time.Now().Before(deadline) { // otherwise the check must see that it has timed out
+				cancel()
+			}
+		}
 		go r.callHealth(ctx)
 	}
 	if h.timer != nil {

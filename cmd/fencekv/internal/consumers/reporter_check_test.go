@@ -91,3 +91,25 @@ func TestHealthCheckHasItsOwnContext(t *testing.T) {
 		}
 	})
 }
+
+// If this fails, exec takes a check that hangs for one that a change has ended. It then believes that its program
+// works, and holds up the other instances at its next restart.
+func TestHangingCheckTimesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const checks = 50
+		ends := make(chan error, 2*checks)
+		check := func(ctx context.Context) error {
+			<-ctx.Done()
+			ends <- ctx.Err()
+			return ctx.Err()
+		}
+		r := bubble.Start(t, 1).Client().NewReporter(client.ReporterOptions{Prefixes: []string{"app/"}, Health: check})
+		defer r.Close()
+		r.Healthy(&client.Tree{Revision: 1})
+		for n := range checks {
+			if err := <-ends; !errors.Is(err, context.DeadlineExceeded) {
+				t.Fatalf("check %d has ended with %v, want its deadline", n+1, err)
+			}
+		}
+	})
+}
