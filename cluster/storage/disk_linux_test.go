@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -48,6 +49,31 @@ func TestKilledBeforeSync(t *testing.T) {
 		disk.Cut()
 		_ = s.Close() // fails without power
 		disk.Restore()
+	}
+}
+
+// If this fails, each small write also commits the journal of the file system, or a power cut loses it.
+func TestSmallWriteFlushesOnce(t *testing.T) {
+	const writes = 100
+	disk := harness.NewDisk(t, 64)
+	s, err := Open(Config{Dir: disk.Path()})
+	must(t, err)
+	must(t, s.Log.StoreLog(testEntry(1, 1))) // this one also saves the new segment
+	before := disk.Flushes()
+	for index := range uint64(writes) {
+		time.Sleep(5 * time.Millisecond) // the time of a file changes only with each tick of the kernel
+		must(t, s.Log.StoreLog(&raft.Log{Index: index + 2, Term: 1, Data: make([]byte, 256)}))
+	}
+	flushes := disk.Flushes() - before
+	t.Logf("%d flushes for %d writes", flushes, writes)
+	if flushes < writes || flushes > writes*3/2 {
+		t.Error("want little more than one for each")
+	}
+	disk.Cut()
+	_ = s.Close() // fails without power
+	disk.Restore()
+	if last, err := mustOpenStores(t, disk.Path()).Log.LastIndex(); last != writes+1 {
+		t.Errorf("after a power cut, the log ends at %d, want %d: %v", last, writes+1, err)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 
 	"github.com/fencekv/fencekv/internal/sys/bulk"
+	"github.com/fencekv/fencekv/internal/sys/durable"
 	"github.com/fencekv/fencekv/internal/sys/platform"
 )
 
@@ -104,6 +105,8 @@ type walFile struct {
 	pace    *bulk.Pace
 	held    *heldFile
 	written *fileMark // the end of the last complete write
+
+	hasSynced bool
 }
 
 // WriteAt implements types.WritableFile.
@@ -119,11 +122,20 @@ func (f *walFile) WriteAt(batch []byte, offset int64) (int, error) {
 // Sync implements types.WritableFile.
 func (f *walFile) Sync() error {
 	defer f.steps.Add(1)
-	if err := f.WritableFile.Sync(); err != nil {
+	if err := f.sync(); err != nil {
 		return err
 	}
+	f.hasSynced = true
 	f.held.synced.Store(f.written)
 	return nil
+}
+
+// sync leaves the first time to raft-wal, which then also syncs the directory of a new segment.
+func (f *walFile) sync() error {
+	if !f.hasSynced {
+		return f.WritableFile.Sync()
+	}
+	return durable.SyncData(f.WritableFile.(durable.OpenFile))
 }
 
 // countedMeta is a list of segments that counts its commits.

@@ -66,6 +66,25 @@ func (d *Disk) mount() []string { return []string{"mount", "-o", "loop", d.image
 // Path returns where the disk is mounted.
 func (d *Disk) Path() string { return d.path }
 
+// Flushes returns how often the file system has told the disk to empty its cache.
+func (d *Disk) Flushes() int {
+	d.t.Helper()
+	const field = 15 // see Documentation/block/stat.rst of Linux
+	var mounted unix.Stat_t
+	if err := unix.Stat(d.path, &mounted); err != nil {
+		d.t.Fatal(err)
+	}
+	stat, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(mounted.Dev), unix.Minor(mounted.Dev)))
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	flushes, err := strconv.Atoi(strings.Fields(string(stat))[field])
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	return flushes
+}
+
 // Hold moves the data of a stopped node to the disk.
 func (d *Disk) Hold(n *Node) {
 	d.t.Helper()
