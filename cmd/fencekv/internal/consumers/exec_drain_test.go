@@ -88,6 +88,7 @@ func TestDrain(t *testing.T) {
 		},
 		"a database goes down": func(f *balancedFleet) {
 			f.beginDrain("new")
+			f.pass(testDrain / 2) // a canary that falls sick before its restart may be replaced
 			f.outage.Store(true)
 			f.expectSmooth("old", 2)
 		},
