@@ -9,9 +9,9 @@ import (
 	"runtime"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/sys/unix"
 
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
@@ -61,7 +61,7 @@ func TestSmallWriteFlushesOnce(t *testing.T) {
 	must(t, s.Log.StoreLog(testEntry(1, 1))) // this one also saves the new segment
 	before := disk.Flushes()
 	for index := range uint64(writes) {
-		time.Sleep(5 * time.Millisecond) // the time of a file changes only with each tick of the kernel
+		awaitKernelTick(t)
 		must(t, s.Log.StoreLog(&raft.Log{Index: index + 2, Term: 1, Data: make([]byte, 256)}))
 	}
 	flushes := disk.Flushes() - before
@@ -75,6 +75,16 @@ func TestSmallWriteFlushesOnce(t *testing.T) {
 	if last, err := mustOpenStores(t, disk.Path()).Log.LastIndex(); last != writes+1 {
 		t.Errorf("after a power cut, the log ends at %d, want %d: %v", last, writes+1, err)
 	}
+}
+
+// awaitKernelTick returns once the next write would give a file a new time.
+func awaitKernelTick(t *testing.T) {
+	read := func() (now unix.Timespec) {
+		must(t, unix.ClockGettime(unix.CLOCK_REALTIME_COARSE, &now))
+		return now
+	}
+	before := read()
+	harness.Await(t, "a tick of the kernel", func() bool { return read() != before })
 }
 
 // If this fails, a node whose disk was full while it emptied its log acknowledges entries that are gone
