@@ -67,7 +67,19 @@ func newConfigService(t *testing.T, node *harness.Node) *configService {
 
 func (s *configService) put(key, value string) (revision uint64) {
 	s.t.Helper()
+	s.awaitRecord()
 	return harness.Decode[wire.Written](s.t, s.node.Put(s.t, s.root+key, value, nil)).Revision
+}
+
+// awaitRecord waits until the leader knows the service, if a program has reported. A write before that reaches the
+// program once as an ordinary value and again as a canary's, so the program would check a refused one twice.
+func (s *configService) awaitRecord() {
+	s.t.Helper()
+	exists := func(folder string) bool {
+		list := s.node.Send(s.t, "GET", wire.RouteKV+"?prefix="+wire.RolloutPrefix+s.root+"local/"+folder, nil, nil)
+		return len(harness.Decode[wire.List](s.t, list).Keys) > 0
+	}
+	harness.Await(s.t, "the record of the service", func() bool { return !exists(wire.ConsumerInfix) || exists("canary@records/") })
 }
 
 // putAsPart writes the first part of a large change. Consumers then report "trying" first, as in a rollout.
