@@ -25,9 +25,9 @@ var (
 	fleetKinds     = []string{fleet.Config, fleet.Exec, fleet.Registrations, fleet.Locks}
 	fleetAddresses = []string{"many", "one"}
 	fleetStores    = []string{"fencekv", "etcd"}
-	fleetPhases    = []string{"idle", "change", "report", "refusal", "rollout", "failover", "restart"}
+	fleetPhases    = []string{"idle", "change", "now", "late", "report", "refusal", "rollout", "failover", "restart"}
 
-	usualFleetPhases = []string{"idle", "change", "rollout", "failover", "restart"}
+	usualFleetPhases = []string{"idle", "change", "now", "rollout", "failover", "restart"}
 )
 
 // fleetOptions are the options of the command fleet, and of that row of peers.

@@ -23,6 +23,9 @@ const (
 	calmTime     = 2 * time.Second
 )
 
+// phasesWithoutCanary write their changes with the option Now, so that only the delivery counts.
+var phasesWithoutCanary = []string{"now", "late", "failover", "restart"}
+
 // fleetRun is one fleet on one store.
 type fleetRun struct {
 	*options
@@ -68,7 +71,7 @@ func (r *fleetRun) measure(ctx context.Context, keys *credentials) error {
 		return err
 	}
 	phases := map[string]func(context.Context) error{
-		"start": r.start, "idle": r.idle, "change": r.change, "report": r.report, "refusal": r.refusal,
+		"start": r.start, "idle": r.idle, "change": r.change, "now": r.change, "late": r.change, "report": r.report, "refusal": r.refusal,
 		"rollout": r.rollout, "failover": r.failover, "restart": r.restart,
 	}
 	for _, name := range slices.Concat([]string{"start"}, fleetPhases) {
@@ -112,15 +115,19 @@ func (r *fleetRun) start(ctx context.Context) (err error) {
 		return err
 	}
 	r.set(startCost, used)
-	now, err := r.instances.ask(fleet.Request{Version: r.version, CountOpen: true})
-	if err != nil {
+	if err := r.countOpen(); err != nil {
 		return err
 	}
-	r.set(openConnections, float64(now.Open)/float64(r.plan.Instances))
 	if err := r.endPhase(before); err != nil {
 		return err
 	}
 	return startBusyLoops(ctx, r.fleet.busyLoops, r.fleet.nodeCPUs)
+}
+
+func (r *fleetRun) countOpen() error {
+	now, err := r.instances.ask(fleet.Request{Version: r.version, CountOpen: true})
+	r.set(openConnections, float64(now.Open)/float64(r.plan.Instances))
+	return err
 }
 
 func (r *fleetRun) idle(ctx context.Context) error {
@@ -149,6 +156,9 @@ func (r *fleetRun) idle(ctx context.Context) error {
 func (r *fleetRun) failover(ctx context.Context) error {
 	leader, term, err := r.store.leader(ctx)
 	if err != nil {
+		return err
+	}
+	if err := r.countOpen(); err != nil {
 		return err
 	}
 	before, err := r.beginPhase()
@@ -214,7 +224,7 @@ type phaseStart struct {
 }
 
 func (r *fleetRun) beginPhase() (s phaseStart, err error) {
-	if s.instances, err = r.instances.ask(fleet.Request{Version: r.version}); err != nil {
+	if s.instances, err = r.instances.ask(fleet.Request{Version: r.version, NewPhase: true, LateReports: r.phase == "late"}); err != nil {
 		return s, err
 	}
 	s.bystander, err = r.bystander.ask(fleet.Request{Version: r.version, NewPhase: true})
@@ -262,7 +272,7 @@ func (r *fleetRun) awaitBystander(ctx context.Context) error {
 func (r *fleetRun) awaitRecovery(ctx context.Context, before phaseStart) error {
 	end := before.at.Add(r.fleet.bound)
 	all := r.plan.Instances
-	if _, err := r.bystander.ask(fleet.Request{Version: r.version}); err != nil {
+	if _, err := r.bystander.ask(fleet.Request{Version: r.version, Now: slices.Contains(phasesWithoutCanary, r.phase)}); err != nil {
 		return err
 	}
 	status, done, err := r.poll(ctx, r.instances, fleet.Request{}, end, func(s fleet.Status) bool { return s.Done == all })

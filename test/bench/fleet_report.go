@@ -61,10 +61,10 @@ type figure struct {
 var (
 	mostOfEtcd = map[figureID]float64{
 		{"idle", nodeSeconds}: 0.8, {"idle", diskMegabytes}: 2, {"idle", memoryMegabytes}: 1,
-		{"change", changeSeconds}: 2, {"failover", changeSeconds}: 2.5, {"restart", changeSeconds}: 0.8, {"restart", outageDials}: 1,
+		{"now", changeSeconds}: 0.7, {"failover", changeSeconds}: 0.6, {"restart", changeSeconds}: 0.8, {"restart", outageDials}: 1,
 	}
 	mostConnections = 2.0 // for each instance after a restart
-	mostOpen        = 1.0
+	mostOpen        = 2.0 // with the standby link
 )
 
 func (r *fleetRun) set(q quantity, value float64) {

@@ -24,7 +24,7 @@ const (
 
 // store is what the bystander needs of fencekv or etcd.
 type store interface {
-	put(ctx context.Context, key, value string) (revision int64, err error)
+	put(ctx context.Context, key, value string, now bool) (revision int64, err error)
 	values(ctx context.Context, prefix string) ([][]byte, error)
 	// withLock calls work under a lock, with a context that ends when the lock is lost.
 	withLock(ctx context.Context, name string, work func(held context.Context)) error
@@ -36,8 +36,8 @@ type bystander struct {
 	*Plan
 	troubles
 	store    store
-	wanted   int64      // the newest version of a request; owned by respond
-	versions chan int64 // that are not written yet
+	wanted   int64        // the newest version of a request; owned by respond
+	versions chan Request // whose versions are not written yet
 
 	mu         sync.Mutex // guards the fields below
 	holds      bool
@@ -56,7 +56,7 @@ func startBystander(ctx context.Context, plan *Plan) (responder, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &bystander{Plan: plan, store: s, versions: make(chan int64, maxChanges), lastWrite: time.Now()}
+	b := &bystander{Plan: plan, store: s, versions: make(chan Request, maxChanges), lastWrite: time.Now()}
 	if err := b.fillLayers(ctx); err != nil {
 		return nil, fmt.Errorf("fill the layers: %w", err)
 	}
@@ -84,7 +84,7 @@ func (b *bystander) fillLayers(ctx context.Context) error {
 	for n, layer := range layers {
 		for k := range keysInLayer {
 			writers.Go(func() error {
-				_, err := b.store.put(ctx, fmt.Sprintf("%ssetting%d_%d", layer, n, k), "a value of ordinary length")
+				_, err := b.store.put(ctx, fmt.Sprintf("%ssetting%d_%d", layer, n, k), "a value of ordinary length", false)
 				return err
 			})
 		}
@@ -95,7 +95,7 @@ func (b *bystander) fillLayers(ctx context.Context) error {
 func (b *bystander) respond(ctx context.Context, r Request) Status {
 	if r.Version > b.wanted {
 		b.wanted = r.Version
-		b.versions <- r.Version
+		b.versions <- r
 	}
 	var listed int
 	if r.List {
@@ -120,15 +120,15 @@ func (b *bystander) respond(ctx context.Context, r Request) Status {
 
 // makeChanges writes the versions in their order, also if one takes longer than its phase.
 func (b *bystander) makeChanges(ctx context.Context) {
-	for version := range b.versions {
-		revision := b.mustPut(ctx, versionKey, strconv.FormatInt(version, 10))
-		b.update(func() { b.change = change{version, revision, time.Now()} })
+	for r := range b.versions {
+		revision := b.mustPut(ctx, versionKey, strconv.FormatInt(r.Version, 10), r.Now)
+		b.update(func() { b.change = change{r.Version, revision, time.Now()} })
 	}
 }
 
-func (b *bystander) mustPut(ctx context.Context, key, value string) int64 {
+func (b *bystander) mustPut(ctx context.Context, key, value string, now bool) int64 {
 	for {
-		revision, err := b.store.put(ctx, key, value)
+		revision, err := b.store.put(ctx, key, value, now)
 		if err == nil {
 			return revision
 		}
@@ -175,7 +175,7 @@ func (b *bystander) holdLock(ctx context.Context) {
 
 func (b *bystander) keepWriting(ctx context.Context) {
 	for range time.Tick(writePeriod) {
-		b.mustPut(ctx, "bystander/progress", time.Now().String())
+		b.mustPut(ctx, "bystander/progress", time.Now().String(), false)
 		b.update(func() {
 			b.longestGap = max(b.longestGap, time.Since(b.lastWrite))
 			b.lastWrite = time.Now()

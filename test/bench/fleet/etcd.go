@@ -71,7 +71,11 @@ func (s etcdStore) followConfig(ctx context.Context, i *instance) error {
 		if string(key) == versionKey {
 			version, _ := strconv.ParseInt(string(value), 10, 64) // the bystander wrote it
 			i.setVersion(version)
-			i.want(revision)
+			if i.lateReports.Load() {
+				time.AfterFunc(lateReport, func() { i.want(revision) })
+			} else {
+				i.want(revision)
+			}
 		}
 	}
 	for _, kv := range read.Responses[0].GetResponseRange().Kvs {
@@ -165,7 +169,7 @@ const copyAfter = 250 * time.Millisecond
 
 // put sends copies until one has succeeded, because etcd's client would wait for seconds for a write that a dead leader
 // has lost. The earlier ones stay under way, so a slow cluster succeeds too.
-func (s etcdStore) put(ctx context.Context, key, value string) (int64, error) {
+func (s etcdStore) put(ctx context.Context, key, value string, _ bool) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	written := make(chan int64, 1)

@@ -93,8 +93,12 @@ func (i *instance) holdLock(ctx context.Context, c *client.Client) error {
 // fencekvStore is the bystander's client of fencekv.
 type fencekvStore struct{ *client.Client }
 
-func (s fencekvStore) put(ctx context.Context, key, value string) (int64, error) {
-	written, err := s.Put(ctx, key, []byte(value))
+func (s fencekvStore) put(ctx context.Context, key, value string, now bool) (int64, error) {
+	var options []client.WriteOption
+	if now {
+		options = append(options, client.Now())
+	}
+	written, err := s.Put(ctx, key, []byte(value), options...)
 	if err != nil {
 		return 0, err
 	}

@@ -3,8 +3,8 @@
 // The benchmark starts one process for the instances and one for the bystander. It sends each a [Plan],
 // and then any number of [Request]s, as lines of JSON. The response to each request is a [Status].
 //
-// The package uses only what release 0.9.0 has. To measure the client of a release, copy this directory
-// into that release's source, build ./program there, and pass it to the benchmark with -clients.
+// To measure the client of a release, build ./program in that release's source, and pass it to the benchmark
+// with -clients.
 package fleet
 
 import (
@@ -39,6 +39,7 @@ const (
 
 	baseLayer   = ConfigPrefix + "base/"
 	versionKey  = baseLayer + "version"
+	lateReport  = 2 * time.Second // longer than etcd needs to deliver a change
 	callTimeout = 10 * time.Second
 	retryPause  = time.Second // of an instance, after its client has given up
 )
@@ -77,10 +78,12 @@ func (p *Plan) endpointsOf(instance int) []string {
 
 // Request asks for a Status.
 type Request struct {
-	Version   int64 // of the newest change; the process begins to apply it if it is new
-	NewPhase  bool  // the bystander forgets its longest gap
-	CountOpen bool  // fill in Status.Open
-	List      bool  // fill in Status.Listed
+	Version     int64 // of the newest change; the process begins to apply it if it is new
+	Now         bool  // the bystander writes a new version past the canaries
+	LateReports bool  // in the new phase, the instances of etcd wait with each report
+	NewPhase    bool  // the bystander forgets its longest gap
+	CountOpen   bool  // fill in Status.Open
+	List        bool  // fill in Status.Listed
 }
 
 // Status is the state of a process.

@@ -15,13 +15,15 @@ type instances struct {
 	*Plan
 	troubles
 	dialCounter
-	all    []*instance
-	wanted int64 // the newest version of a request; owned by respond
+	all         []*instance
+	lateReports atomic.Bool // see Request
+	wanted      int64       // the newest version of a request; owned by respond
 }
 
 // instance is one program of a service.
 type instance struct {
 	*troubles
+	lateReports     *atomic.Bool
 	number, service int
 	layers          []string
 	dial            dialFunc
@@ -66,7 +68,10 @@ func startInstances(ctx context.Context, plan *Plan) (responder, error) {
 		if plan.ManyAddresses {
 			source = net.IPv4(127, 1, byte(n/250), byte(n%250+1))
 		}
-		i := &instance{troubles: &f.troubles, number: n, service: n % plan.Services, dial: f.from(source), changed: make(chan struct{}, 1)}
+		i := &instance{
+			troubles: &f.troubles, lateReports: &f.lateReports,
+			number: n, service: n % plan.Services, dial: f.from(source), changed: make(chan struct{}, 1),
+		}
 		i.layers = plan.Layers(i.service)
 		i.wanted.Store(1)
 		f.all = append(f.all, i)
@@ -107,6 +112,9 @@ func (f *instances) preparer() (func(*instance) (lifeFunc, error), error) {
 }
 
 func (f *instances) respond(r Request) (_ Status, err error) {
+	if r.NewPhase {
+		f.lateReports.Store(r.LateReports)
+	}
 	if r.Version > f.wanted && !f.Follows() {
 		f.wanted = r.Version
 		for _, i := range f.all {
