@@ -219,6 +219,9 @@ func (l *Lease) noteRenewal(node nodes.Target, a *Answer, err error) error {
 	if err != nil && !leaseEnded(err) && !ownFault && !waits {
 		l.client.nodes.SwitchFrom(node, err)
 	}
+	if err == nil && l.traffic == traffic.Patient {
+		l.client.ways.KeepStandby(node, l.client.AuthToken())
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.renewErr = err

@@ -286,6 +286,7 @@ func (l *LiveConfig[T]) receive(a *configAnswer) {
 			l.warn(fmt.Errorf("can't write the cache %s, so a start during an outage won't have these values: %w", l.options.Cache, err))
 		}
 	}
+	l.reporter.extendQuiet(time.Duration(a.ReportAfterMs) * time.Millisecond)
 	l.reporter.set(wire.ConsumerHealthy, tree, "")
 }
 

@@ -25,6 +25,15 @@ func (r *Reporter) endQuiet() {
 	r.quietUntil = time.Time{}
 }
 
+// extendQuiet lets the next report wait for the time that a node has named, if it only raises the revision.
+func (r *Reporter) extendQuiet(wait time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if until := time.Now().Add(min(wait, maxQuiet)); wait > 0 && until.After(r.quietUntil) {
+		r.quietUntil = until
+	}
+}
+
 // hide keeps the values of a document out of later reasons, although no report was about them.
 func (r *Reporter) hide(document []byte) {
 	r.mu.Lock()

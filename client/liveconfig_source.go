@@ -85,7 +85,7 @@ func (s *configSource) poll(ctx context.Context, wait time.Duration) (*configAns
 func (s *configSource) newCall() Call {
 	op := Call{Method: http.MethodGet, Path: wire.RouteConfig, Query: maps.Clone(s.query)}
 	if s.etag != "" {
-		op.Header = http.Header{"If-None-Match": {s.etag}}
+		op.Header = http.Header{"If-None-Match": {s.etag}, wire.HeaderPrefer: {wire.PreferLateReport}}
 	}
 	return op
 }

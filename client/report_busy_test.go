@@ -65,7 +65,8 @@ func TestReportAtSlowNode(t *testing.T) {
 		{"it stays at a busy node", onlyLinks, 3, func(site *site) {
 			s := startReport(site)
 			s.slowRenewals.Store(int64(1900 * time.Millisecond))
-			s.wantRenewal(time.Minute, "n1", 1)
+			s.wantRenewal(19*time.Second, "n1", 1)
+			s.wantRenewal(2*time.Minute, "n1", 2) // with the standby
 		}},
 		{"it leaves a node that only answers pings before it is overdue", onlyLinks, 3, func(site *site) {
 			s := startReport(site)
@@ -91,7 +92,8 @@ func TestReportAtSlowNode(t *testing.T) {
 		{"it waits for one handshake after its node has gone down", onlyLinks, 3, func(site *site) {
 			s := startReport(site)
 			s.loseFirstNode(7 * time.Second)
-			s.wantRenewal(time.Minute, "n2", 2)
+			s.wantRenewal(19*time.Second, "n2", 2)
+			s.wantRenewal(2*time.Minute, "n2", 3) // with the standby
 		}},
 		{"it leaves a second faulty node before it expires", onlyLinks, 3, func(site *site) {
 			s := startReport(site)

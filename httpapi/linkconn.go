@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"maps"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -56,6 +57,7 @@ type linkConn struct {
 	finished []*linkCall // for answerFinished
 	idle     *time.Timer // runs closeIfIdle
 	node     link.Node   // as the client knows it
+	standby  net.Conn    // the connection, while it is a standby that has had no call; otherwise nil
 	used     bool        // a call has come since closeIfIdle last looked
 	closing  bool        // new calls are rejected
 	broken   bool        // nothing is read any more
@@ -189,7 +191,10 @@ func (l *linkConn) add(f link.Frame, body int64) (*linkCall, error) {
 		l.frames.Send(link.Frame{Kind: link.KindReject, ID: c.id})
 		return nil, nil
 	}
-	l.calls[c.id], l.used = c, true
+	if l.standby != nil {
+		markStandby(l.standby, false)
+	}
+	l.calls[c.id], l.used, l.standby = c, true, nil
 	l.bytes += c.cost
 	return c, nil
 }
@@ -265,7 +270,7 @@ func (l *linkConn) queueNode(always bool) {
 
 func (l *linkConn) closeIfIdle() {
 	l.mu.Lock()
-	idle := !l.used && len(l.calls) == 0
+	idle := !l.used && len(l.calls) == 0 && l.standby == nil
 	l.used = false
 	if !l.closing {
 		l.idle.Reset(call.IdleTimeout)

@@ -59,8 +59,11 @@ func (l *links) upgrade(w http.ResponseWriter, c *call.Call) error {
 	if !asked || c.Method != http.MethodGet || c.Proto != "HTTP/1.1" || call.ForwardedBy(c.Request) != "" {
 		return problem.Invalid("Upgrade", "must be %s, in a GET over HTTP/1.1 with Connection: Upgrade", link.Protocol)
 	}
-	h := l.handler
-	if err := c.Ticket.StartWaiting(admit.ForCalls); err != nil {
+	h, wait := l.handler, admit.ForCalls
+	if c.Prefers(wire.PreferStandby) {
+		wait = admit.ForFailover
+	}
+	if err := c.Ticket.StartWaiting(wait); err != nil {
 		return err
 	}
 	if h.draining.Err() != nil {
@@ -81,7 +84,12 @@ func (l *links) upgrade(w http.ResponseWriter, c *call.Call) error {
 	fmt.Fprintf(buffered, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n%s: %s\r\n%s: %s\r\n\r\n",
 		link.Protocol, wire.HeaderNode, h.name, wire.HeaderStore, store[0])
 	if err = buffered.Flush(); err == nil {
-		err = newLinkConn(h, c.WithContext(context.WithValue(c.Context(), call.LinkKey{}, true)), frames).serve()
+		served := newLinkConn(h, c.WithContext(context.WithValue(c.Context(), call.LinkKey{}, true)), frames)
+		if wait == admit.ForFailover {
+			served.standby = conn
+			markStandby(conn, true)
+		}
+		err = served.serve()
 	}
 	h.log.Debug("link ended", "address", c.RemoteAddr, "reason", err)
 	return nil

@@ -1331,6 +1331,10 @@ paths:
           in: header
           description: The `etag` of the last response, which may have been a problem.
           schema: {type: string}
+        - name: Prefer
+          in: header
+          description: With `late-report`, you obey `reportAfterMs`. A large fleet then gets its changes sooner.
+          schema: {type: string}
       responses:
         '200':
           description: The document, and what a report needs.
@@ -4339,6 +4343,12 @@ components:
         skipTrying:
           type: boolean
           description: Nothing depends on the report `trying`. Use the document at once, and report only the result.
+        reportAfterMs:
+          type: integer
+          format: int64
+          description: >-
+            Wait so long before you report `healthy`, so that the rest of a fleet gets the document
+            first. Report a refusal at once, and poll again at once.
 
     Admission:
       description: Turns the keys that a consumer has read into those that it may use.

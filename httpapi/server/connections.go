@@ -41,10 +41,11 @@ type boundedListener struct {
 	onSurplus func(limit string) // says which limit a connection exceeds; replace it before Accept
 	exceeded  atomic.Uint64      // connections that were surplus
 
-	mu      sync.Mutex // guards the fields below, and the counts of each client
-	all     openConns
-	of      map[netip.Prefix]*client
-	surplus []*countedConn // the oldest first
+	mu       sync.Mutex // guards the fields below, and the counts of each client
+	all      openConns
+	of       map[netip.Prefix]*client
+	surplus  []*countedConn // the oldest first
+	standbys connSet
 }
 
 type openConns struct{ served, surplus int }
@@ -60,8 +61,9 @@ func (o *openConns) add(surplus bool, change int) {
 // client is an address with open connections. For IPv6, it is a /64 network.
 type client struct {
 	openConns
-	network netip.Prefix
-	isProxy bool
+	network  netip.Prefix
+	isProxy  bool
+	standbys connSet
 }
 
 // newBoundedListener leaves a quarter of the file descriptors to the node and to surplus connections,
@@ -122,7 +124,7 @@ func (l *boundedListener) Accept() (net.Conn, error) {
 	return counted, nil
 }
 
-// enter counts a connection until leave. If it is surplus, enter says which limit it exceeds, and may
+// enter counts a connection until leave. If it is surplus, enter says which limit it exceeds. It may
 // return another one that has to be closed for it.
 func (l *boundedListener) enter(conn *countedConn, address netip.Addr) (limit string, displaced *countedConn) {
 	network := httpapi.NetworkOf(address)
@@ -140,8 +142,14 @@ func (l *boundedListener) enter(conn *countedConn, address netip.Addr) (limit st
 	switch {
 	case l.mostFrom > 0 && c.served >= l.mostFrom && !isProxy:
 		limit = fmt.Sprintf("%s has %d, the limit of --max-per-address", network, l.mostFrom)
+		displaced = c.standbys.any()
 	case l.most > 0 && l.all.served >= l.most:
 		limit = fmt.Sprintf("the node has %d, the limit of --max-connections or ulimit -n", l.most)
+		displaced = l.standbys.any()
+	}
+	if displaced != nil {
+		l.endStandby(displaced)
+		limit = ""
 	}
 	conn.from, conn.surplus = c, limit != ""
 	if conn.surplus {
@@ -163,6 +171,8 @@ func (l *boundedListener) leave(conn *countedConn) {
 	if conn.surplus {
 		l.surplus = slices.DeleteFunc(l.surplus, func(other *countedConn) bool { return other == conn })
 	}
+	conn.hasLeft = true
+	l.endStandby(conn)
 	l.all.add(conn.surplus, -1)
 	if conn.from.add(conn.surplus, -1); conn.from.openConns == (openConns{}) {
 		delete(l.of, conn.from.network)
@@ -183,6 +193,7 @@ type countedConn struct {
 	listener *boundedListener
 	from     *client
 	surplus  bool
+	hasLeft  bool // guarded by listener.mu
 	leave    func()
 	turn     atomic.Pointer[turn] // nil unless it has begun and not ended
 	activity activity

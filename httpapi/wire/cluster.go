@@ -36,6 +36,10 @@ type Transfer struct {
 // it may be a second cluster. Without it, such a node responds with not_ready.
 const PreferAnyStatus = "any-status"
 
+// PreferStandby in the header Prefer of an Upgrade says that the client needs the link only if another node fails. Until
+// its first call, the node keeps it open although it is idle, but closes it if another connection needs its place.
+const PreferStandby = "standby"
+
 // Status is what one node knows without asking the others. It answers GET /v1/status.
 type Status struct {
 	Name          string   `json:"name"`

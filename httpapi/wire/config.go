@@ -23,4 +23,10 @@ type Config struct {
 	// SkipTrying says that nothing depends on the report ConsumerTrying. The consumer may use the document at once,
 	// and report only the result.
 	SkipTrying bool `json:"skipTrying,omitempty"`
+	// ReportAfterMs is how long the report ConsumerHealthy should wait, so that the rest of a fleet gets the document
+	// first. No other report waits, and neither does the next poll. It comes only with PreferLateReport and SkipTrying.
+	ReportAfterMs int64 `json:"reportAfterMs,omitempty"`
 }
+
+// PreferLateReport in the header Prefer of GET /v1/config says that the consumer obeys Config.ReportAfterMs.
+const PreferLateReport = "late-report"

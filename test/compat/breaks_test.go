@@ -36,6 +36,13 @@ curl -sSf -X PUT -H 'Change-Now: true' "$FENCEKV_ADDR/v1/kv/app/web/limits/rps" 
 // breaks is the one list of intended breaks. Each release begins with an empty one.
 var breaks = []intendedBreak{
 	{
+		changelog: "Counted on one connection for each Go consumer",
+		edits: []edit{
+			{"client/report_busy_test.go", `(time.Minute, "n1", 1)`, `(2*time.Minute, "n1", 2)`},
+			{"client/report_busy_test.go", `(time.Minute, "n2", 2)`, `(2*time.Minute, "n2", 3)`},
+		},
+	},
+	{
 		changelog: "Read `onlyStops`",
 		names:     []string{"field *.onlyStops", "json onlyStops", "go ./httpapi/wire.Trials.OnlyStops: removed"},
 	},

@@ -224,6 +224,13 @@ func (c *Conn) Retire() {
 	c.closeIfUnused()
 }
 
+// KeepOpen begins the IdleTimeout again.
+func (c *Conn) KeepOpen() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.idle = 0
+}
+
 // IsRetired reports whether the link takes no more calls.
 func (c *Conn) IsRetired() bool { return c.retired.Load() }
 

@@ -220,8 +220,20 @@ func (c *Chooser) SwitchFrom(failed Target, why error) {
 	}
 	if c.current == failed {
 		c.left[failed] = time.Now()
-		c.current = c.listed[(slices.Index(c.listed, failed)+1)%len(c.listed)]
+		c.current = c.after(failed)
 	}
+}
+
+// After returns the listed target that takes the place of t if that fails.
+func (c *Chooser) After(t Target) Target {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.after(t)
+}
+
+// after needs c.mu.
+func (c *Chooser) after(t Target) Target {
+	return c.listed[(slices.Index(c.listed, t)+1)%len(c.listed)]
 }
 
 // MoveOn makes later calls of that kind go to fast, if they would go to slow.

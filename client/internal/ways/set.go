@@ -21,6 +21,7 @@
 //     links leave the budget's last connection for another target.
 //   - If the Upgrade is late, calls use plain HTTP, for one connection of the budget. After a slow handshake they
 //     wait longer, because no proxy is to blame.
+//   - A client that reports keeps a standby link to the next target, see [Set.KeepStandby].
 //   - New credentials and certificates get a new link.
 package ways
 
@@ -65,6 +66,7 @@ type Set struct {
 	budget        connectionBudget
 	patientBudget connectionBudget
 	allowance     connectionBudget // for lossy targets
+	standby       standby
 }
 
 // New returns a Set without connections.

@@ -27,13 +27,14 @@ const (
 
 // upgrade is one attempt to open a link. Once it has reached a server, it outlasts the calls that wait for it.
 type upgrade struct {
-	way      *Way
-	identity linkIdentity
-	route    envproxy.Route
-	began    time.Time
-	timeout  time.Duration   // after which another attempt may replace it
-	ctx      context.Context // ends with the attempt
-	cancel   context.CancelFunc
+	way       *Way
+	isStandby bool // no call has asked for it
+	identity  linkIdentity
+	route     envproxy.Route
+	began     time.Time
+	timeout   time.Duration   // after which another attempt may replace it
+	ctx       context.Context // ends with the attempt
+	cancel    context.CancelFunc
 
 	// Guarded by Set.mu.
 	phase          upgradePhase
@@ -78,6 +79,9 @@ func (u *upgrade) run() upgradeResult {
 	request, err := all.NewUpgrade(traced, endpoint.URL, u.identity.token)
 	if err != nil {
 		return upgradeResult{err: err}
+	}
+	if u.isStandby {
+		request.Header.Set(wire.HeaderPrefer, wire.PreferStandby)
 	}
 	transport := onlyHTTP1(u.identity.transport)
 	defer transport.CloseIdleConnections()
@@ -143,6 +147,9 @@ func (u *upgrade) cancelUnless(needed func() bool) {
 
 // isOpen reports whether u has a link that takes calls.
 func (u *upgrade) isOpen() bool { return u != nil && u.conn != nil && !u.conn.IsRetired() }
+
+// isInUse is false for an open standby link on which no node has responded yet.
+func (u *upgrade) isInUse() bool { return !u.isStandby || u.conn.HasResponded() }
 
 func (u *upgrade) serves(identity linkIdentity) bool { return u.isOpen() && u.identity == identity }
 

@@ -173,7 +173,7 @@ func (w *Way) leaveCrowd(u *upgrade) {
 func (w *Way) isAdditional(t traffic.Kind) bool {
 	if t.Follows() {
 		for other, pair := range w.all.to {
-			if other != w.Target && pair.Shared.link.isOpen() {
+			if other != w.Target && pair.Shared.link.isOpen() && pair.Shared.link.isInUse() {
 				return true
 			}
 		}
@@ -184,7 +184,7 @@ func (w *Way) isAdditional(t traffic.Kind) bool {
 // isOpeningLink reports whether calls wait for a link to any target.
 func (all *Set) isOpeningLink() bool {
 	for w := range all.each {
-		awaited := !w.overHTTP && w.linkState() == wayOpening
+		awaited := !w.overHTTP && w.linkState() == wayOpening && !w.link.isStandby
 		if awaited || w.nextLink != nil {
 			return true
 		}
@@ -279,33 +279,41 @@ func (w *Way) refundIfServed(u *upgrade, paid *payment) {
 	})
 }
 
-// startUpgrade begins an attempt that depends on no caller's context. At its end, onEnd runs under all.mu. The new
-// link is retired unless the attempt is w.link after that.
+// startUpgrade begins an attempt that depends on no caller's context.
 func (w *Way) startUpgrade(identity linkIdentity, timeout time.Duration, paid *payment, onEnd func(*upgrade)) *upgrade {
+	u := w.newUpgrade(identity, timeout)
+	go u.finish(paid, onEnd)
+	return u
+}
+
+func (w *Way) newUpgrade(identity linkIdentity, timeout time.Duration) *upgrade {
 	u := &upgrade{way: w, identity: identity, began: time.Now(), timeout: timeout}
 	u.ctx, u.cancel = context.WithTimeout(context.Background(), timeout+traffic.MaxLinger)
-	go func() {
-		defer u.cancel()
-		result := u.run()
-		w.all.mu.Lock()
-		defer w.all.mu.Unlock()
-		dropped := result.conn == nil && u.ctx.Err() == nil && time.Since(u.began) >= slowAfter
-		if u.phase == upgradeDialing { // it has reached no server
-			paid.refund()
-		} else if dropped && !w.overHTTP {
-			w.all.Nodes.Backoff.NoteOverload(w.Target)
-		}
-		u.phase, u.upgradeResult = upgradeEnded, result
-		onEnd(u)
-		if w.nextLink == u {
-			w.nextLink = nil
-		}
-		if w.link == u {
-			w.overHTTP = errors.Is(u.err, links.ErrUseHTTP)
-		} else {
-			u.retire()
-		}
-		w.notify()
-	}()
 	return u
+}
+
+// finish makes the attempt, and must be called without all.mu. At its end, onEnd runs under all.mu. The new link is
+// retired unless the attempt is the way's link after that.
+func (u *upgrade) finish(paid *payment, onEnd func(*upgrade)) {
+	defer u.cancel()
+	w, result := u.way, u.run()
+	w.all.mu.Lock()
+	defer w.all.mu.Unlock()
+	dropped := result.conn == nil && u.ctx.Err() == nil && time.Since(u.began) >= slowAfter
+	if u.phase == upgradeDialing { // it has reached no server
+		paid.refund()
+	} else if dropped && !w.overHTTP {
+		w.all.Nodes.Backoff.NoteOverload(w.Target)
+	}
+	u.phase, u.upgradeResult = upgradeEnded, result
+	onEnd(u)
+	if w.nextLink == u {
+		w.nextLink = nil
+	}
+	if w.link == u {
+		w.overHTTP = errors.Is(u.err, links.ErrUseHTTP)
+	} else {
+		u.retire()
+	}
+	w.notify()
 }

@@ -53,7 +53,8 @@ type Gate struct {
 	builders semaphore // of long lists
 	spare    *sparePlaces
 
-	deliveries *deliveries
+	deliveries  *deliveries
+	lateReports lateReports
 
 	// By principal.
 	inFlight        inUse[string] // requests, without those that wait
@@ -111,7 +112,8 @@ type Usage struct {
 // Usage returns what the node uses now.
 func (g *Gate) Usage() Usage {
 	return Usage{
-		Requests: g.requests.Load(), Watchers: g.waiting[ForChanges].Load(), Links: g.waiting[ForCalls].Load(),
+		Requests: g.requests.Load(), Watchers: g.waiting[ForChanges].Load(),
+		Links:     g.waiting[ForCalls].Load() + g.waiting[ForFailover].Load(),
 		BodyBytes: g.bodies.used.Load(), ListBytes: g.lists.Load(), AwaitingDelivery: g.deliveries.waiting.Load(),
 	}
 }

@@ -27,11 +27,12 @@ type Wait uint8
 
 // Each kind of wait has its own limit.
 const (
-	NotWaiting Wait = iota
-	ForLock         // an acquire
-	ForChanges      // a watch or long poll
-	ForCalls        // a link
-	asVital         // no wait: a Vital request that found the node full
+	NotWaiting  Wait = iota
+	ForLock          // an acquire
+	ForChanges       // a watch or long poll
+	ForCalls         // a link
+	ForFailover      // a link that was opened as a standby, and so must take no place from the others
+	asVital          // no wait: a Vital request that found the node full
 	waits
 )
 
@@ -96,7 +97,7 @@ func (t *Ticket) StartWaiting(wait Wait) error {
 	switch wait {
 	case ForChanges:
 		most, who = MaxWatchers, "watches and long polls"
-	case ForCalls:
+	case ForCalls, ForFailover:
 		most, who = maxLinks, "links"
 	}
 	if !countUpTo(&g.waiting[wait], most) {

@@ -57,6 +57,13 @@ type configView struct {
 	size       treeMeasure
 	failure    *problem.Problem // why there is no document
 	watched    []string         // only a write under these prefixes can change the view
+	report     *reportAdvice    // nil until adviceOn
+}
+
+// reportAdvice says how a consumer reports on a document.
+type reportAdvice struct {
+	skipsTrying bool
+	delay       time.Duration
 }
 
 // Get returns the document that a consumer may run now. With ?wait it first waits for news.
@@ -120,7 +127,10 @@ func (s *Configs) respond(w http.ResponseWriter, c *call.Call, q *configQuery) e
 		concerns: func(change fsm.Change) bool { return q.consumer != "" || mayChangeTree(change) },
 		until:    func() time.Time { return view.verdict.Until },
 		skipsQueue: func(state *fsm.State) bool { // the others wait for the canary, and get nothing until then
-			return look(state) == nil && (view.verdict.IsCanary || view.isIn(q.known))
+			if look(state) != nil {
+				return false
+			}
+			return view.verdict.IsCanary || view.isIn(q.known) || s.adviceOn(c, q, view).delay > 0
 		},
 		prefixes: func() []string {
 			watched := view.watched
@@ -221,9 +231,25 @@ func (s *Configs) send(w http.ResponseWriter, c *call.Call, q *configQuery, v *c
 	}
 	defer release()
 	c.AnswerHeaders.Set(w.Header(), call.HeaderETag, etag)
-	skipsTrying := !v.inRollout && !v.canary && rollouts.MaySkipTrying(v.state, q.consumer, v.newestPart)
-	merged.send(w, c, wire.Config{ETag: etag, Store: store, Revision: revision, Held: v.held, Canary: v.canary, SkipTrying: skipsTrying})
+	advice := s.adviceOn(c, q, v)
+	merged.send(w, c, wire.Config{
+		ETag: etag, Store: store, Revision: revision, Held: v.held, Canary: v.canary,
+		SkipTrying: advice.skipsTrying, ReportAfterMs: advice.delay.Milliseconds(),
+	})
 	return nil
+}
+
+// adviceOn decides once for each view. Only a consumer for which no canary or rollout waits may report late.
+func (s *Configs) adviceOn(c *call.Call, q *configQuery, v *configView) *reportAdvice {
+	if v.report != nil {
+		return v.report
+	}
+	isOrdinary := !v.inRollout && !v.canary && v.failure == nil
+	v.report = &reportAdvice{skipsTrying: isOrdinary && rollouts.MaySkipTrying(v.state, q.consumer, v.newestPart)}
+	if v.report.skipsTrying && !v.verdict.IsCanary && c.Prefers(wire.PreferLateReport) {
+		v.report.delay = s.watches.Gate.DelayReport()
+	}
+	return v.report
 }
 
 func (s *Configs) merge(c *call.Call, q *configQuery, v *configView) (*mergedDocument, error) {

@@ -204,9 +204,10 @@ func renewedEvery(mostMs, toMs float64) limit {
 	}
 }
 
+// onlyAt lets a client open a link elsewhere, as long as it sends nothing on it.
 func onlyAt(node string) limit {
 	return func(all []exchange) string {
-		if i := slices.IndexFunc(all, func(x exchange) bool { return x.node != node }); i >= 0 {
+		if i := slices.IndexFunc(all, func(x exchange) bool { return x.node != node && x.kind != "upgrade" }); i >= 0 {
 			return fmt.Sprintf("a %s went to n%s, want only n%s", all[i].kind, all[i].node, node)
 		}
 		return ""

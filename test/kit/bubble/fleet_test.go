@@ -43,7 +43,7 @@ func (c *lateConn) Read(p []byte) (int, error) {
 }
 
 // If this fails, each instance of a fleet costs the nodes several handshakes, and more after each fault.
-func TestFollowerNeedsOneLink(t *testing.T) {
+func TestFollowerNeedsTwoLinks(t *testing.T) {
 	followers := map[string]func(t *testing.T, kv *client.Client, mode *atomic.Value){
 		"FollowConfig": func(t *testing.T, kv *client.Client, mode *atomic.Value) {
 			type settings struct{ Mode string }
@@ -81,9 +81,9 @@ func TestFollowerNeedsOneLink(t *testing.T) {
 				others := c.Others(leader)
 				follow(t, c.Connect(client.Config{Endpoints: []string{others[0].URL, leader.URL, others[1].URL}, Dial: d.dial}), &mode)
 				<-time.After(time.Second)
-				change("second", 30*time.Second)
-				if dials := d.dials.Swap(0); dials != 1 {
-					t.Errorf("%d dials without a fault, want 1", dials)
+				change("second", 2*time.Minute)
+				if dials := d.dials.Swap(0); dials != 2 {
+					t.Errorf("%d dials without a fault, want the link and its standby", dials)
 				}
 
 				for _, n := range c.Nodes {
