@@ -35,60 +35,67 @@ const (
 )
 
 var (
-	endsInPassword   = lazy.Regexp(passwordWords + qualifiers)
-	endsInCredential = lazy.Regexp(`(?:` + shortPassword + `|` + secretWords + `|authorization|app_?key|(?:basic_?|master)auth|` + otherSecrets + `)` + qualifiers +
-		`|(?:passwords|api_?keys)/[^/]+$`)
+	endsInPassword   = newNamePattern("pass", passwordWords+qualifiers)
+	endsInCredential = newNamePattern("pass pw secret token cred key auth psk salt pepper mnemonic phrase hash community cookie",
+		`(?:`+shortPassword+`|`+secretWords+`|authorization|app_?key|(?:basic_?|master)auth|`+otherSecrets+`)`+qualifiers+
+			`|(?:passwords|api_?keys)/[^/]+$`)
 	// namesNoCredential has the names that only end like one: a word such as bypass, a directive of nginx, the name
 	// of a Kubernetes Secret, or a token of a language model.
-	namesNoCredential = lazy.Regexp(`(?:(?:proxy|cgi|wsgi|grpc|memcached|first|second|single|two|multi|render)_pass|(?:pull|existing|tls)_?secrets?|` +
-		`(?:by|com|over|low|high|band|multi|proxy|render)pass|(?:^|[_/])(?:bos|eos|pad|unk)_token)` + qualifiers)
-	namesFeature = lazy.Regexp(`(?:^|[_/])(?:reset|forgot|change|require|allow|show|enable|use|is|has|csrf|xsrf)_(?:password|token|credentials)$`)
+	namesNoCredential = newNamePattern("pass secret token",
+		`(?:(?:proxy|cgi|wsgi|grpc|memcached|first|second|single|two|multi|render)_pass|(?:pull|existing|tls)_?secrets?|`+
+			`(?:by|com|over|low|high|band|multi|proxy|render)pass|(?:^|[_/])(?:bos|eos|pad|unk)_token)`+qualifiers)
+	namesFeature = newNamePattern("pass token cred",
+		`(?:^|[_/])(?:reset|forgot|change|require|allow|show|enable|use|is|has|csrf|xsrf)_(?:password|token|credentials)$`)
 
 	// In db_password_replica, the last word only says whose password it is. In db_password_file, it describes one.
-	qualifiesPassword = lazy.Regexp(`[^/]_(?:` + passwordWords + `|pass|pwd)_[^/]+$`)
-	qualifiesSecret   = lazy.Regexp(`(?:^|[_/])(?:` + passwordWords + `|` + secretWords + `)_[^/]+$`)
-	describes         = lazy.Regexp(`(?:pass[a-z]*|pwd|secret|token|credential|key)s?_(?:[^/]*_)?(?:file|path|dir|url|uri|endpoint|host|name|id|ref|arn|key|env|var|` +
-		`field|header|param|attribute|column|type|format|mode|method|policy|alg|algorithm|encoder|encoding|encryption|hasher|scheme|provider|source|` +
-		`store|backend|manager|command|cmd|regex|pattern|prefix|label|prompt|hint|text|message|subject|template|issuer|audience|scope|version|` +
-		`length|size|min|max|ttl|age|timeout|expiry|expiration|lifetime|days|seconds|cost|rounds|limit|count|attempts|through|` +
-		`rotation|reset|enabled|filter)s?(?:_|$)`)
+	qualifiesPassword = newNamePattern("pass pwd", `[^/]_(?:`+passwordWords+`|pass|pwd)_[^/]+$`)
+	qualifiesSecret   = newNamePattern("pass secret token cred key",
+		`(?:^|[_/])(?:`+passwordWords+`|`+secretWords+`)_[^/]+$`)
+	describes = newNamePattern("pass pwd secret token cred key",
+		`(?:pass[a-z]*|pwd|secret|token|credential|key)s?_(?:[^/]*_)?(?:file|path|dir|url|uri|endpoint|host|name|id|ref|arn|key|env|var|`+
+			`field|header|param|attribute|column|type|format|mode|method|policy|alg|algorithm|encoder|encoding|encryption|hasher|scheme|provider|source|`+
+			`store|backend|manager|command|cmd|regex|pattern|prefix|label|prompt|hint|text|message|subject|template|issuer|audience|scope|version|`+
+			`length|size|min|max|ttl|age|timeout|expiry|expiration|lifetime|days|seconds|cost|rounds|limit|count|attempts|through|`+
+			`rotation|reset|enabled|filter)s?(?:_|$)`)
 
-	namesPublic = lazy.Regexp(`(?:^|[_/])(?:(?:id|uuid|guid|commit|sha|sha\d+|md5|h1|digest|checksum|hash|etag|fingerprint|thumbprint|integrity|revision|rev|` +
-		`version|tag|ref|image|release|build|name|arn|bucket|object|tenant|audience|zone|pubkey)s?|` +
-		`(?:public|pub|publishable|site|host|cache|partition|sort|idempotency|kms|object)_keys?)(?:/\d+)?$|` +
-		`(?:checksum|digest|fingerprint)s?/[^/]+$`)
-	namesSecretID   = lazy.Regexp(`(?:secret|session)_?id$`)
-	suggestsASecret = lazy.Regexp(`(?:^|[_/])(?:auth|sig|signature|salt|pepper|seed|dsn|cookie|session|sid|bearer|pat|licen[sc]e|ping)(?:[_/]|$)|` +
-		`(?:keys?|hooks?|secrets?|tokens?|credentials?|pass|password)(?:[_/]|$)|(?:^|[_/])(?:api|oauth|login|headers?)(?:/\d+)?$`)
+	namesPublic = newNamePattern("id commit sha md5 h1 digest checksum hash tag print integrity rev version ref image release build name arn bucket object tenant audience zone key",
+		`(?:^|[_/])(?:(?:id|uuid|guid|commit|sha|sha\d+|md5|h1|digest|checksum|hash|etag|fingerprint|thumbprint|integrity|revision|rev|`+
+			`version|tag|ref|image|release|build|name|arn|bucket|object|tenant|audience|zone|pubkey)s?|`+
+			`(?:public|pub|publishable|site|host|cache|partition|sort|idempotency|kms|object)_keys?)(?:/\d+)?$|`+
+			`(?:checksum|digest|fingerprint)s?/[^/]+$`)
+	namesSecretID   = newNamePattern("secret session", `(?:secret|session)_?id$`)
+	suggestsASecret = newNamePattern("auth sig salt pepper seed dsn cookie session sid bearer pat licen ping key hook secret token cred pass api login header",
+		`(?:^|[_/])(?:auth|sig|signature|salt|pepper|seed|dsn|cookie|session|sid|bearer|pat|licen[sc]e|ping)(?:[_/]|$)|`+
+			`(?:keys?|hooks?|secrets?|tokens?|credentials?|pass|password)(?:[_/]|$)|(?:^|[_/])(?:api|oauth|login|headers?)(?:/\d+)?$`)
 )
 
 // roleOf judges the name of a key or a setting. Its end says the most, so password_file and max_tokens are no passwords.
 func roleOf(name string) role {
 	name = inSnakeCase(name[max(0, len(name)-maxName):])
 	switch {
-	case namesNoCredential().MatchString(name):
+	case namesNoCredential.matches(name):
 		return neutral
-	case namesFeature().MatchString(name):
+	case namesFeature.matches(name):
 		return related
-	case endsInPassword().MatchString(name):
+	case endsInPassword.matches(name):
 		return password
-	case endsInCredential().MatchString(name):
+	case endsInCredential.matches(name):
 		return credential
-	case namesSecretID().MatchString(name):
+	case namesSecretID.matches(name):
 		return suggestive
 	}
-	if !describes().MatchString(name) {
+	if !describes.matches(name) {
 		switch {
-		case qualifiesPassword().MatchString(name):
+		case qualifiesPassword.matches(name):
 			return credential
-		case qualifiesSecret().MatchString(name):
+		case qualifiesSecret.matches(name):
 			return related
 		}
 	}
 	switch {
-	case namesPublic().MatchString(name):
+	case namesPublic.matches(name):
 		return public
-	case suggestsASecret().MatchString(name):
+	case suggestsASecret.matches(name):
 		return suggestive
 	}
 	return neutral
