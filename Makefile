@@ -106,10 +106,10 @@ chaos: ## workers on a cluster in which everything fails, for DURATION, with fau
 	mkdir -p bin/chaos
 	$(GO) test ./test/fault -run AllFaults -count=1 -v -timeout 0 -args -results $(CURDIR)/bin/chaos -duration $(or $(DURATION),10m) -seed $(or $(SEED),0) $(if $(PLAIN),,-encrypted) -max-requests $(or $(MAX_REQUESTS),0)
 
-bench: $(if $(NAME),build) $(if $(filter fleet,$(NAME)),bin/etcd bin/fencekv-fleet) $(if $(filter footprint commands idle stalls,$(NAME)),bin/etcd) ## micro-benchmarks, or NAME=protection, encryption, overload, stalls, gaps, processor, leases, registrations, fleet, change, growth, endurance, connections, replicas, restart, footprint, commands, idle or import; writes to bin/bench/
+bench: $(if $(NAME),build) $(if $(filter fleet,$(NAME)),bin/etcd bin/fencekv-fleet) $(if $(filter footprint commands idle,$(NAME)),bin/etcd) ## micro-benchmarks, or NAME=protection, overload, gaps, fleet, restart, footprint, commands, idle or import; writes to bin/bench/
 	$(if $(NAME),$(call measure,$(NAME)),$(GO) test -run '^$$' -bench . -count $(or $(BENCHCOUNT),6) -timeout 60m ./fsm ./snapshot ./httpapi/...)
 
-bench-peers: build bin/etcd bin/nats-server bin/fencekv-fleet ## fencekv against etcd and NATS between zones, between regions and on loopback; writes to bin/bench/
+bench-peers: build bin/etcd ## fencekv against etcd between zones and on loopback; writes to bin/bench/
 	$(call measure,peers)
 
 bench-clients: jar ## etcd's clients for the JavaScript and Java rows of bench-peers; needs npm and Maven
@@ -126,9 +126,6 @@ bin/fencekv-fleet: build
 
 bin/etcd: test/bench/go.mod
 	cd test/bench && $(GO) build -o ../../bin/etcd go.etcd.io/etcd/server/v3
-
-bin/nats-server: test/bench/go.mod
-	cd test/bench && $(GO) build -o ../../bin/nats-server github.com/nats-io/nats-server/v2
 
 # A release uses exactly the Go version of go.mod, because another one would give other bytes.
 RELEASE = GOTOOLCHAIN=$(shell sed -n 's/^toolchain //p' go.mod) $(GO) run -C deploy/release .

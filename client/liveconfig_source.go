@@ -131,7 +131,7 @@ func (s *configSource) decode(a *Answer) (*configAnswer, error) {
 }
 
 // decodeWithSameOrigins returns nil unless body has a document, the last origins and then the other fields, as
-// nodes write them. encoding/json would scan both large fields twice, which shows in the benchmark "change".
+// nodes write them. encoding/json would scan both large fields twice.
 func (s *configSource) decodeWithSameOrigins(body []byte) *configAnswer {
 	rest, ok := bytes.CutPrefix(body, []byte(`{"document":`))
 	if !ok || s.last == nil || s.last.RawOrigins == nil {

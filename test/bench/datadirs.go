@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -123,4 +124,17 @@ func totalOf(all []diskWork) (total diskWork) {
 		total.logBytes = max(total.logBytes, work.logBytes)
 	}
 	return total
+}
+
+// sizeOf returns the bytes of all files under dir.
+func sizeOf(dir string) (sum int64) {
+	_ = filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Type().IsRegular() {
+			if info, err := entry.Info(); err == nil {
+				sum += info.Size()
+			}
+		}
+		return nil
+	})
+	return sum
 }

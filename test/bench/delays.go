@@ -16,14 +16,6 @@ import (
 // delays are the measured medians of a setting without load.
 type delays struct{ roundTrip, sync time.Duration }
 
-// limit returns the least time that a write or a read can take.
-func (d delays) limit(kind string) time.Duration {
-	if kind == linearizable {
-		return d.roundTrip
-	}
-	return d.roundTrip + d.sync
-}
-
 // measureDelays times a relay and a sync like those of the members.
 func (s setting) measureDelays(ctx context.Context, root string) (d delays, err error) {
 	dir, err := scratch(root, "delays")

@@ -120,7 +120,7 @@ func (s *etcd) clientsFor(ctx context.Context, r route) (all []*clientv3.Client,
 		return nil, err
 	}
 	for i, m := range s.members {
-		if follows := m != leader; r.to != load.ToAll && follows != (r.to == load.ToFollowers) {
+		if r.to != load.ToAll && m != leader {
 			continue
 		}
 		clients, err := s.clientsTo(s.endpoints[i], max(1, r.connections))

@@ -38,7 +38,7 @@ func (s *etcd) run(ctx context.Context, w work) (result, error) {
 		operate = l.get
 	case treeRead:
 		operate = l.getTree
-	case acquireRelease, handover:
+	case acquireRelease:
 		operate = l.lockUnlock
 		l.mutexes, err = s.newMutexes(ctx, clients, w)
 	default:
@@ -66,11 +66,7 @@ func (s *etcd) newMutexes(ctx context.Context, clients []*clientv3.Client, w wor
 		if err != nil {
 			return nil, err
 		}
-		name := "bench-locks/" + strconv.Itoa(i)
-		if w.kind == handover {
-			name = contendedLock
-		}
-		mutexes = append(mutexes, concurrency.NewMutex(session, name))
+		mutexes = append(mutexes, concurrency.NewMutex(session, "bench-locks/"+strconv.Itoa(i)))
 	}
 	return mutexes, nil
 }

@@ -125,17 +125,13 @@ func (s *fencekv) leader(ctx context.Context) (found *local.Process, term uint64
 }
 
 // benchCommands has the command of fencekv bench for each kind of work.
-var benchCommands = map[string]string{fencedWrite: load.Put, followersWrites: load.Put, linearizable: load.Get, acquireRelease: load.Lock}
+var benchCommands = map[string]string{fencedWrite: load.Put, linearizable: load.Get, acquireRelease: load.Lock}
 
 func (s *fencekv) run(ctx context.Context, w work) (result, error) {
 	if err := s.allowCallers(ctx, w.inFlight()); err != nil {
 		return result{}, err
 	}
 	switch {
-	case w.log != nil && !w.http:
-		return s.runWrites(ctx, w)
-	case w.rate > 0:
-		return s.runFixed(ctx, w)
 	case w.language != nil:
 		leader, err := s.leaderURL(ctx)
 		if err != nil {
@@ -144,10 +140,8 @@ func (s *fencekv) run(ctx context.Context, w work) (result, error) {
 		return w.language.run(ctx, s.options, "fencekv", leader, w)
 	case w.http:
 		return s.runPlain(ctx, w)
-	case w.wrk:
-		return s.runWrk(ctx, w)
-	case w.kind == treeRead || w.kind == handover:
-		return s.runHere(ctx, w)
+	case w.kind == treeRead:
+		return s.readTrees(ctx, w)
 	}
 	return s.bench(ctx, "bench", benchCommands[w.kind], "--prefix", w.keyPrefix(),
 		"--clients", strconv.Itoa(w.clients), "--duration", w.duration.String(), "--warmup", w.warmup.String(),
@@ -157,49 +151,19 @@ func (s *fencekv) run(ctx context.Context, w work) (result, error) {
 		"-o", "json")
 }
 
-// runHere does the work that fencekv's own load tool doesn't know.
-func (s *fencekv) runHere(ctx context.Context, w work) (result, error) {
+// readTrees runs in this process, because fencekv's own load tool reads no trees.
+func (s *fencekv) readTrees(ctx context.Context, w work) (result, error) {
 	c, err := client.New(s.config)
 	if err != nil {
 		return result{}, err
 	}
 	defer c.Close()
-	if w.kind == treeRead {
-		return w.loop(ctx, func(ctx context.Context, _ int, _ string) error {
-			return treeReaders[w.via](ctx, c, w)
-		})
-	}
 	return w.loop(ctx, func(ctx context.Context, _ int, _ string) error {
-		lease, err := c.Lock(ctx, contendedLock, client.LockOptions{Holder: "bench", TTL: time.Minute, Wait: time.Minute})
+		tree, err := c.Tree(ctx, w.keyPrefix()+"/")
 		if err != nil {
 			return err
 		}
-		return lease.Release(ctx)
-	})
-}
-
-// runWrites does fenced writes with the Go client in this process, where a minuteLog can count them.
-func (s *fencekv) runWrites(ctx context.Context, w work) (result, error) {
-	leader, err := s.leaderURL(ctx)
-	if err != nil {
-		return result{}, err
-	}
-	config := s.config
-	config.Endpoints, config.OnlyEndpoints = []string{leader}, true
-	c, err := client.New(config)
-	if err != nil {
-		return result{}, err
-	}
-	defer c.Close()
-	lease, release, err := s.lockKeys(ctx, w)
-	if err != nil {
-		return result{}, err
-	}
-	defer release()
-	fence := lease.Fence()
-	return w.loop(ctx, func(ctx context.Context, _ int, key string) error {
-		_, err := c.Put(ctx, key, load.RandomValue(w.size), fence)
-		return err
+		return w.checkCount(len(tree.Keys))
 	})
 }
 
@@ -265,4 +229,17 @@ func first(ctx context.Context, members []int, try func(ctx context.Context, mem
 		}
 	}
 	return err
+}
+
+func (s *fencekv) leaderURL(ctx context.Context) (string, error) {
+	leader, _, err := s.leader(ctx)
+	if err != nil {
+		return "", err
+	}
+	for i, m := range s.members {
+		if m == leader {
+			return s.http[i], nil
+		}
+	}
+	return "", errNoLeader
 }

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -263,4 +264,13 @@ func gapCells(runs []gapResult) (cells []string) {
 		}
 	}
 	return cells
+}
+
+// newKey returns the file of a new encryption key in dir.
+func newKey(binary, dir string) (string, error) {
+	key := filepath.Join(dir, "key")
+	if out, err := exec.Command(binary, "access", "new-key", key).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("make a key: %w: %s", err, out)
+	}
+	return key, nil
 }

@@ -102,7 +102,7 @@ func (out loadOutput) resultIn(d time.Duration) result {
 	}
 	slices.Sort(out.Millis)
 	return result{
-		Operations: int64(n), Sent: out.Sent, Seconds: d.Seconds(), PerSecond: float64(n) / d.Seconds(),
+		Operations: int64(n), Sent: out.Sent, PerSecond: float64(n) / d.Seconds(),
 		P50: out.Millis[n/2], P99: out.Millis[n*99/100], Max: out.Millis[n-1], ClientCPU: out.CPU,
 	}
 }

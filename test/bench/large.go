@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"syscall"
 	"time"
-
-	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// keptValues is how many values of a key fencekv keeps by default.
-const keptValues = 9
+const (
+	largeValue = 64 << 10
+	keptValues = 9 // of a key, by default
+)
 
 // largeWrites returns writes of 64 KiB to so many keys that their kept values have the size of -megabytes.
 // So a full store keeps its size.
@@ -28,20 +28,6 @@ func (o *options) fillLarge(ctx context.Context, s store) error {
 		}
 	}
 	return settle(ctx, s)
-}
-
-// keepNewest compacts the history to a number of writes. It returns when the members have done that.
-func (s *etcd) keepNewest(ctx context.Context, writes int64) error {
-	clients, err := s.clientsFor(ctx, route{})
-	if err != nil {
-		return err
-	}
-	now, err := clients[0].Get(ctx, fenceKey)
-	if err != nil {
-		return err
-	}
-	_, err = clients[0].Compact(ctx, now.Header.Revision-writes, clientv3.WithCompactPhysical())
-	return err
 }
 
 // settle waits until a store has no work left, which would otherwise fall into the next run.

@@ -74,3 +74,15 @@ func cpuDuring(s store, work func() error) (float64, error) {
 	after, err := usageOf(s.processes())
 	return millis(after.since(before).cpu), err
 }
+
+// alone starts a store, passes it to use, and discards it.
+func alone(start func() (store, error), use func(store) error) error {
+	s, err := start()
+	if s != nil {
+		defer discard(s)
+	}
+	if err != nil {
+		return err
+	}
+	return use(s)
+}

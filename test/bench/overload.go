@@ -39,7 +39,7 @@ func (o *options) addOverloadFlags(f *flag.FlagSet) {
 		f.Func(name, fmt.Sprintf("`list` of the %s of overload (default %s)", what, strings.Join(*chosen, ",")), o.setList(chosen, *chosen))
 	}
 	list("loads", "loads", &o.overload.loads)
-	list("nodes", "cluster sizes of processor and", &o.overload.nodes)
+	list("nodes", "cluster sizes", &o.overload.nodes)
 	list("speeds", "node speeds", &o.overload.speeds)
 	f.IntVar(&o.overload.shares, "shares", 28, "`number` of nodes and busy loops that share the processor in a slow row")
 	f.StringVar(&o.overload.releases, "releases", "../../bin/releases", "`directory` that keeps the binaries of releases, such as fencekv-0.9.0")

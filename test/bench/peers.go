@@ -16,13 +16,12 @@ const failovers = 5
 const beforeName = "before"
 
 // peerNames are the values of -peers.
-var peerNames = []string{"etcd", "nats"}
+var peerNames = []string{"etcd"}
 
 // comparison is one row with one number of callers. A series that is not measured is nil.
 type comparison struct {
-	row                      *row
-	ours, before, etcd, nats *series
-	alone                    *series // our writes of one caller, if the target is a share of them
+	row                *row
+	ours, before, etcd *series
 }
 
 // peersRun is the part of the command that runs in one setting.
@@ -30,11 +29,9 @@ type peersRun struct {
 	options
 	setting     setting
 	delays      delays
-	fixed       []*comparison // at a fixed rate
 	comparisons []*comparison
 	series      []*series            // each once, although rows share them
 	failover    map[string][]float64 // seconds, by store
-	long        table                // of the long rows
 }
 
 // peers runs the same work on fencekv and its peers in turn. If a setting fails, it still reports
@@ -47,7 +44,7 @@ func peers(ctx context.Context, o *options) error {
 		}
 		p := &peersRun{options: *o, setting: s, failover: map[string][]float64{}}
 		if s == loopback && o.settings == nil {
-			p.duration /= 2 // it has twice as many rows as the others together
+			p.duration /= 2 // it has most of the rows
 		}
 		if p.profiles != "" {
 			p.profiles = filepath.Join(p.profiles, s.name)
@@ -78,17 +75,13 @@ func (p *peersRun) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := p.compare(ctx, protected, keys); err != nil {
-		return err
-	}
-	p.printShort()
-	return p.measureLong(ctx, keys)
+	return p.compare(ctx, protected, keys)
 }
 
 // protects reports whether both stores have TLS and credentials in a row. Clusters on a network always do.
-// The programs for wrk and other languages have no credentials.
+// The programs for other languages have no credentials.
 func (p *peersRun) protects(r *row) bool {
-	return r.protected || p.setting != loopback && !p.open && !r.work.wrk && r.work.language == nil
+	return r.protected || p.setting != loopback && r.work.language == nil
 }
 
 // labelOf names a row, and how its cluster differs from a protected one with default settings.
@@ -118,7 +111,7 @@ func (p *peersRun) wants(row string, byDefault, loopbackOnly bool) bool {
 // chooseRows returns the rows to measure without credentials, and those with them.
 func (p *peersRun) chooseRows(ctx context.Context) (open, protected []*row) {
 	for _, r := range rows {
-		if !p.wants(r.name, r.targets[p.setting] != nil, r.loopbackOnly) && !p.wants(r.alone, false, r.loopbackOnly) {
+		if !p.wants(r.name, r.targets[p.setting] != nil, false) {
 			continue
 		}
 		if err := r.checkTools(ctx, &p.options); err != nil {
@@ -139,7 +132,7 @@ func (p *peersRun) compare(ctx context.Context, chosen []*row, keys *credentials
 	if len(chosen) == 0 && !withFailover {
 		return nil
 	}
-	stores, err := p.startStores(ctx, keys, p.setting == loopback && slices.ContainsFunc(chosen, (*row).suitsNATS))
+	stores, err := p.startStores(ctx, keys)
 	for _, s := range stores {
 		defer discard(s)
 	}
@@ -156,10 +149,7 @@ func (p *peersRun) compare(ctx context.Context, chosen []*row, keys *credentials
 		}
 		p.addComparisons(r, stores)
 	}
-	if err := p.runRounds(ctx, p.series[earlier:]); err != nil {
-		return err
-	}
-	return p.measureFixedRates(ctx, chosen, stores)
+	return p.runRounds(ctx, p.series[earlier:])
 }
 
 func (p *peersRun) workOf(r *row, callers int) work {
@@ -168,32 +158,25 @@ func (p *peersRun) workOf(r *row, callers int) work {
 	return w
 }
 
-// addComparisons adds the closed loops of a row, unless another row has them already.
+// addComparisons adds a row with each of its numbers of callers, unless another row has that already.
 func (p *peersRun) addComparisons(r *row, stores []store) {
-	if r.fixed && p.rate > 0 {
-		return
-	}
 	callers := p.callers
 	if callers == nil {
 		callers = r.callersIn(p.setting)
 	}
 	for _, n := range callers {
-		c := p.newComparison(r, stores, func(store) work { return p.workOf(r, n) })
-		if r.work.kind == handover {
-			c.alone = p.seriesOf(c.ours.store, p.workOf(rows[0], 1))
-		}
+		c := p.newComparison(r, stores, p.workOf(r, n))
 		if !slices.ContainsFunc(p.comparisons, func(other *comparison) bool { return other.ours == c.ours }) {
 			p.comparisons = append(p.comparisons, c)
 		}
 	}
 }
 
-func (p *peersRun) newComparison(r *row, stores []store, workOn func(store) work) *comparison {
+func (p *peersRun) newComparison(r *row, stores []store, w work) *comparison {
 	c := &comparison{row: r}
 	for _, s := range stores {
-		w := workOn(s)
 		theirs := w // always with the peer's own client
-		theirs.http, theirs.wrk, theirs.via = false, false, viaTree
+		theirs.http = false
 		switch s.(type) {
 		case *fencekv:
 			if s.name() == beforeName {
@@ -203,10 +186,6 @@ func (p *peersRun) newComparison(r *row, stores []store, workOn func(store) work
 			}
 		case *etcd:
 			c.etcd = p.seriesOf(s, theirs)
-		case *natsKV:
-			if r.suitsNATS() {
-				c.nats = p.seriesOf(s, theirs)
-			}
 		}
 	}
 	return c
@@ -246,9 +225,6 @@ func (p *peersRun) runRounds(ctx context.Context, all []*series) error {
 func (p *peersRun) measureFailovers(ctx context.Context, stores []store) error {
 	for range failovers {
 		for _, s := range stores {
-			if _, skipped := s.(*natsKV); skipped {
-				continue
-			}
 			took, err := failover(ctx, s)
 			if err != nil {
 				return fmt.Errorf("failover of %s: %w", s.name(), err)

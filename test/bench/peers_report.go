@@ -2,14 +2,12 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 )
 
-// reportPeers prints the tables. After a full run, it also saves them in dir, with a plot of the first
-// setting.
+// reportPeers prints the tables. After a full run, it also saves them in dir.
 func reportPeers(runs []*peersRun, dir string) error {
 	if len(runs) == 0 {
 		return nil
@@ -18,29 +16,11 @@ func reportPeers(runs []*peersRun, dir string) error {
 	fmt.Fprintln(t, machine())
 	for _, p := range runs {
 		p.write(t)
-		if p.partial || p.quick || p.open || p.rate > 0 {
+		if p.partial || p.quick {
 			dir = ""
 		}
 	}
-	if err := t.publish(dir, "peers"); err != nil || dir == "" {
-		return err
-	}
-	return runs[0].plot(dir)
-}
-
-// printShort shows the short rows with the progress, because the report may be half an hour away.
-func (p *peersRun) printShort() {
-	if len(p.series) > 0 || len(p.failover) > 0 {
-		t := &table{}
-		p.write(t)
-		fmt.Fprintln(os.Stderr, t)
-	}
-}
-
-// addLong adds the table of a long row to the report, and shows it with the progress.
-func (p *peersRun) addLong(t *table) {
-	p.long.Write(t.Bytes())
-	fmt.Fprintln(os.Stderr, t)
+	return t.publish(dir, "peers")
 }
 
 func (p *peersRun) write(t *table) {
@@ -54,13 +34,9 @@ func (p *peersRun) write(t *table) {
 		p.writeRates(t)
 		p.writeCosts(t)
 	}
-	if len(p.fixed) > 0 {
-		p.writeFixedRates(t)
-	}
 	if len(p.failover) > 0 {
 		p.writeFailover(t)
 	}
-	t.Write(p.long.Bytes())
 }
 
 // storeNames returns the stores that were measured.
@@ -118,21 +94,14 @@ func (p *peersRun) writeFailover(t *table) {
 // verdicts says which targets were met, as far as that was measured.
 func (c *comparison) verdicts(in setting) string {
 	var all []string
-	switch target := c.row.targets[in][c.ours.work.clients]; {
-	case target == 0:
-	case c.alone != nil:
-		share := c.ours.ratioTo(c.alone, perSecond)
-		all = append(all, verdict(fmt.Sprintf("≥ %g of one caller's writes, is %.2f", target, share), share >= target))
-	case c.etcd != nil:
+	if target := c.row.targets[in][c.ours.work.clients]; target > 0 && c.etcd != nil {
 		all = append(all, verdict(fmt.Sprint("≥ ", target), c.ours.ratioTo(c.etcd, perSecond) >= target))
 	}
 	if most := c.row.maxClientCPU; most > 0 && c.etcd != nil {
 		share := c.ours.ratioTo(c.etcd, clientMicros)
 		all = append(all, verdict(fmt.Sprintf("client CPU ≤ %g of etcd's, is %.2f", most, share), share <= most))
 	}
-	if most := c.row.maxP99[in][c.ours.work.clients]; most > 0 {
-		all = append(all, verdict(fmt.Sprintf("p99 ≤ %g ms", most), c.ours.median(p99) <= most))
-	} else if c.etcd != nil {
+	if c.etcd != nil {
 		all = append(all, verdict("p99 ≤ etcd's", c.ours.median(p99) <= c.etcd.median(p99)))
 	}
 	return strings.Join(append(all, c.failureVerdict()...), ", ")
@@ -142,16 +111,15 @@ func (c *comparison) failureVerdict() []string {
 	if slices.ContainsFunc(c.ours.runs, func(r result) bool { return r.Throttled }) {
 		return []string{verdict("not throttled", false)}
 	}
-	failed := c.ours.total().Errors > 0
-	if !failed && !c.row.work.usualLimits {
-		return nil
+	if c.ours.total().Errors > 0 {
+		return []string{verdict("no failure", false)}
 	}
-	return []string{verdict("no failure", !failed)}
+	return nil
 }
 
 // on returns the series of a store, or nil.
 func (c *comparison) on(store string) *series {
-	for _, s := range []*series{c.ours, c.before, c.etcd, c.nats} {
+	for _, s := range []*series{c.ours, c.before, c.etcd} {
 		if s != nil && s.store.name() == store {
 			return s
 		}
@@ -176,10 +144,10 @@ func (p *peersRun) medians(c *comparison, decimals int, of func(result) float64)
 	return p.cell(c, func(s *series) string { return fmt.Sprintf("%.*f", decimals, s.median(of)) })
 }
 
-// total returns the failures and elections of all runs. A call that was not sent counts as failed.
+// total returns the failures and elections of all runs.
 func (s *series) total() (sum result) {
 	for _, r := range s.runs {
-		sum.Errors += r.Errors + r.Missed
+		sum.Errors += r.Errors
 		sum.Elections += r.Elections
 	}
 	return sum

@@ -8,24 +8,18 @@ import (
 // starters returns a function for fencekv, the binary of -before and etcd, as far as they are chosen. Each
 // starts a cluster, which is open if keys is nil. The caller must discard it, also after an error.
 func (p *peersRun) starters(ctx context.Context, keys *credentials) []func() (store, error) {
-	all := p.ownStarters(ctx, keys)
+	all := []func() (store, error){func() (store, error) { return p.startFencekv(ctx, "fencekv", p.fencekv, keys) }}
+	if p.before != "" {
+		all = append(all, func() (store, error) { return p.startFencekv(ctx, beforeName, p.before, keys) })
+	}
 	if slices.Contains(p.peers, "etcd") {
 		all = append(all, func() (store, error) { return p.startEtcd(ctx, keys) })
 	}
 	return all
 }
 
-// ownStarters is starters without etcd.
-func (p *peersRun) ownStarters(ctx context.Context, keys *credentials) []func() (store, error) {
-	all := []func() (store, error){func() (store, error) { return p.startFencekv(ctx, "fencekv", p.fencekv, keys) }}
-	if p.before != "" {
-		all = append(all, func() (store, error) { return p.startFencekv(ctx, beforeName, p.before, keys) })
-	}
-	return all
-}
-
 // startStores starts fencekv and the chosen peers. The caller must discard them, also after an error.
-func (p *peersRun) startStores(ctx context.Context, keys *credentials, withNATS bool) (stores []store, err error) {
+func (p *peersRun) startStores(ctx context.Context, keys *credentials) (stores []store, err error) {
 	for _, start := range p.starters(ctx, keys) {
 		s, err := start()
 		if s != nil {
@@ -35,14 +29,7 @@ func (p *peersRun) startStores(ctx context.Context, keys *credentials, withNATS 
 			return stores, err
 		}
 	}
-	if !withNATS || !slices.Contains(p.peers, "nats") {
-		return stores, nil
-	}
-	n, err := newNATS(p.nats, p.data)
-	if err != nil {
-		return stores, err
-	}
-	return append(stores, n), n.start(ctx)
+	return stores, nil
 }
 
 func (p *peersRun) startFencekv(ctx context.Context, label, binary string, keys *credentials) (_ store, err error) {

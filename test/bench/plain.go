@@ -27,7 +27,7 @@ type plainLoad struct {
 	token         string
 }
 
-// runPlain lets a plainLoad read or write at the leader.
+// runPlain lets a plainLoad write at the leader.
 func (s *fencekv) runPlain(ctx context.Context, w work) (result, error) {
 	leader, err := s.leaderURL(ctx)
 	if err != nil {
@@ -71,17 +71,13 @@ func (s *fencekv) lockKeys(ctx context.Context, w work) (_ *client.Lease, releas
 
 // run begins with one call of all callers at once, which connects them. Only its failures count.
 func (l *plainLoad) run(ctx context.Context) (result, error) {
-	operate := l.put
-	if l.work.kind == linearizable {
-		operate = l.get
-	}
 	firstCalls := make([]error, len(l.clients))
 	var callers sync.WaitGroup
 	for caller := range l.clients {
-		callers.Go(func() { firstCalls[caller] = operate(ctx, caller, l.work.keyPrefix()+"/0") })
+		callers.Go(func() { firstCalls[caller] = l.put(ctx, caller, l.work.keyPrefix()+"/0") })
 	}
 	callers.Wait()
-	found, err := l.work.loop(ctx, operate)
+	found, err := l.work.loop(ctx, l.put)
 	for _, failure := range firstCalls {
 		found.addUntimed(failure)
 	}
@@ -97,15 +93,6 @@ func (l *plainLoad) put(ctx context.Context, caller int, key string) error {
 	request.Header.Set(wire.HeaderToken, l.token)
 	if !l.work.noID {
 		request.Header.Set(wire.HeaderIdempotencyKey, uuid.NewString())
-	}
-	return l.send(caller, request)
-}
-
-// get is the exception to "never": net/http repeats a GET if its idle connection was closed.
-func (l *plainLoad) get(ctx context.Context, caller int, key string) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, l.keysURL+key, nil)
-	if err != nil {
-		return err
 	}
 	return l.send(caller, request)
 }

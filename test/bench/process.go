@@ -103,3 +103,15 @@ func scratch(root, name string) (string, error) {
 	}
 	return filepath.Abs(dir)
 }
+
+// largestResident returns the megabytes of the member that has the most memory.
+func largestResident(s store) (megabytes float64, err error) {
+	for i := range s.processes() {
+		used, err := usageOf(s.processes()[i : i+1])
+		if err != nil {
+			return 0, err
+		}
+		megabytes = max(megabytes, float64(used.resident)/1e6)
+	}
+	return megabytes, nil
+}

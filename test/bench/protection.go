@@ -77,7 +77,7 @@ const usualInFlight = fsm.DefaultPrincipalInFlight
 
 // inFlight returns the limit that lets all callers of w have a request under way, or 0 for the default.
 func (w work) inFlight() int {
-	if w.clients <= usualInFlight || w.usualLimits {
+	if w.clients <= usualInFlight {
 		return 0
 	}
 	return w.clients

@@ -32,7 +32,6 @@ func each(all []result, of func(result) float64) (numbers []float64) {
 func perSecond(r result) float64 { return r.PerSecond }
 func p50(r result) float64       { return r.P50 }
 func p99(r result) float64       { return r.P99 }
-func slowest(r result) float64   { return r.Max }
 
 // Processor time for one operation, in microseconds.
 func serverMicros(r result) float64 { return r.ServerCPU / float64(r.Operations) * 1e6 }
@@ -81,7 +80,7 @@ func machine() string {
 	if text, err := os.ReadFile("/proc/sys/kernel/osrelease"); err == nil {
 		kernel = strings.TrimSpace(string(text))
 	}
-	return fmt.Sprintf("Measured %s on %d × %s, %d MB of memory, Linux %s, %s; etcd v3.7.5, NATS v2.15.3.",
+	return fmt.Sprintf("Measured %s on %d × %s, %d MB of memory, Linux %s, %s; etcd v3.7.5.",
 		time.Now().UTC().Format(time.DateOnly), runtime.NumCPU(), model, memory, kernel, runtime.Version())
 }
 

@@ -28,15 +28,12 @@ type series struct {
 // chooseRoute tries each route in two short runs, and keeps the fastest. With -quick, it does nothing.
 func (p *peersRun) chooseRoute(ctx context.Context, s *series) error {
 	trial, in := s.work, p.setting
-	if p.quick || trial.clients < 4 || trial.http || trial.wrk || trial.language != nil || trial.rate > 0 || trial.kind == handover {
-		return nil
-	}
-	if in == regions && trial.clients <= 256 { // they only wait for the network
+	if p.quick || trial.clients < 4 || trial.http || trial.language != nil {
 		return nil
 	}
 	routes := []route{{to: trial.to, connections: 1}, {to: trial.to, connections: 2}, {to: trial.to, connections: 4}}
 	// etcd's client normally spreads its calls over all members. Ours goes to the leader.
-	// In the other settings, only the leader is near the callers.
+	// Between zones, only the leader is near the callers.
 	if _, spreads := s.store.(*etcd); spreads && in == loopback && trial.to == load.ToLeader {
 		routes = append(routes, route{to: load.ToAll, connections: 1})
 	}
@@ -61,11 +58,6 @@ func (s *series) addRun(ctx context.Context, profiles string) error {
 	profiled := make(chan error, 1)
 	if ours, ok := s.store.(*fencekv); ok && profiles != "" {
 		name := strings.ReplaceAll(fmt.Sprint(ours.name(), " ", w.kind, " ", w.size, " ", w.clients, " ", w.describe()), " ", "-")
-		if w.rate > 0 {
-			name += "-fixed"
-		} else if w.via != viaTree {
-			name += "-" + string(w.via)
-		}
 		go func() { profiled <- ours.profile(ctx, w.duration, filepath.Join(profiles, name+".pprof")) }()
 	} else {
 		profiled <- nil

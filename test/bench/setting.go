@@ -21,10 +21,9 @@ type setting struct {
 
 var (
 	zones    = setting{name: "zones", roundTrip: 2 * time.Millisecond, sync: 2 * time.Millisecond}
-	regions  = setting{name: "regions", roundTrip: 60 * time.Millisecond}
 	loopback = setting{name: "loopback"}
 
-	settings = []setting{zones, regions, loopback} // in the order of the report
+	settings = []setting{zones, loopback} // in the order of the report
 )
 
 // settingNames returns the values of -settings.

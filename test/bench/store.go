@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/load"
@@ -14,17 +13,12 @@ import (
 
 // Work that both stores do.
 const (
-	fencedWrite     = "fenced write"
-	plainPut        = "plain put" // only with a language
-	linearizable    = "linearizable read"
-	acquireRelease  = "acquire + release"
-	followersWrites = "fenced write to followers"
-	treeRead        = "read a tree"
-	handover        = "handover of one lock"
+	fencedWrite    = "fenced write"
+	plainPut       = "plain put" // only with a language
+	linearizable   = "linearizable read"
+	acquireRelease = "acquire + release"
+	treeRead       = "read a tree"
 )
-
-// contendedLock is the lock of all callers of a handover.
-const contendedLock = "bench-contended"
 
 // store is a cluster of three processes.
 type store interface {
@@ -58,21 +52,14 @@ type work struct {
 	count    int64  // stop after so many; 0 for the duration alone
 	prefix   string // of the keys; default: bench
 	keys     int64
-	inOrder  bool // keys one after the other, so that count of them are written once each
-	size     int  // bytes of a value
-	via      treeCall
+	inOrder  bool    // keys one after the other, so that count of them are written once each
+	size     int     // bytes of a value
 	rate     float64 // calls that arrive in a second, at random; 0 for a closed loop
 	route
-
-	usualLimits bool       // inFlight is not raised, however many clients there are
-	log         *minuteLog // nil unless the run is long
 }
 
-// cell names a kind of work with its number of clients or its rate.
+// cell names a kind of work with its number of clients.
 func (w work) cell() string {
-	if w.rate > 0 {
-		return fmt.Sprintf("%s @ %.0f/s", w.kind, w.rate)
-	}
 	return w.kind + " @ " + strconv.Itoa(w.clients)
 }
 
@@ -87,17 +74,8 @@ func (w work) asLoop() load.Loop {
 
 // loop does w with the loop of fencekv bench.
 func (w work) loop(ctx context.Context, operate func(ctx context.Context, caller int, key string) error) (result, error) {
-	if w.log != nil {
-		var recorder sync.WaitGroup
-		recorder.Go(func() { w.log.record(w, ctx.Done()) })
-		defer recorder.Wait()
-	}
 	return resultOf(w.asLoop().Run(ctx, func(ctx context.Context, caller int, key string) string {
-		err := operate(ctx, caller, key)
-		if w.log != nil {
-			w.log.count(err)
-		}
-		if err != nil {
+		if err := operate(ctx, caller, key); err != nil {
 			return err.Error()
 		}
 		return ""
@@ -114,11 +92,10 @@ func (w work) checkCount(keys int) error {
 
 // route says how the callers reach a store. The zero value is one connection to the leader.
 type route struct {
-	to          string // load.ToLeader, load.ToFollowers or load.ToAll
+	to          string // load.ToLeader or load.ToAll
 	connections int    // to each of these nodes
 	http        bool   // a plainLoad, only for fencekv
 	noID        bool   // its writes have no request ID
-	wrk         bool   // plain HTTP from wrk, only for writes to fencekv
 
 	language *language // of the store's client, only for writes and reads; nil for Go
 }
@@ -128,27 +105,21 @@ func (r route) describe() string {
 	if r.language != nil {
 		return r.language.name
 	}
-	if r.wrk {
-		return "wrk"
-	}
 	if r.http {
 		return "HTTP"
 	}
-	return strconv.Itoa(max(1, r.connections)) + map[string]string{load.ToFollowers: "×2", load.ToAll: "×3"}[r.to]
+	return strconv.Itoa(max(1, r.connections)) + map[string]string{load.ToAll: "×3"}[r.to]
 }
 
 // result is what a run found. Latencies are milliseconds.
 type result struct {
 	Operations int64
 	Sent       int64 // including failures and the warm-up
-	Seconds    float64
 	PerSecond  float64
 	P50        float64
 	P99        float64
 	Max        float64
 	Errors     int64
-	ServiceP50 float64 // from sending: in an open loop not from when it was due
-	ServiceP99 float64
 	Missed     int64   // due, but the generator could not send them
 	ClientCPU  float64 // of the generator
 	ServerCPU  float64 // of the three members
@@ -161,9 +132,9 @@ type result struct {
 
 func resultOf(r *load.Report) result {
 	found := result{
-		Operations: r.Operations, Sent: r.Sent, Seconds: r.Seconds, PerSecond: r.PerSecond,
+		Operations: r.Operations, Sent: r.Sent, PerSecond: r.PerSecond,
 		P50: r.Latency.P50, P99: r.Latency.P99, Max: r.Latency.Max,
-		ServiceP50: r.Service.P50, ServiceP99: r.Service.P99, Missed: r.Missed, Codes: r.Errors, ClientCPU: r.ClientCPUSeconds,
+		Missed: r.Missed, Codes: r.Errors, ClientCPU: r.ClientCPUSeconds,
 		Throttled: r.Throttled != nil,
 	}
 	for _, n := range r.Errors {

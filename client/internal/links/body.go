@@ -24,8 +24,7 @@ func announcedLength(header http.Header) int {
 }
 
 // ReadBody reads up to one byte more than limit, from a link or from plain HTTP.
-// It avoids a buffer that grows, because that costs more than the transfer of a large value, see the row large of
-// make bench-peers.
+// It avoids a buffer that grows, because that costs more than the transfer of a large value.
 func ReadBody(r *http.Response, limit int64) ([]byte, error) {
 	length := announcedLength(r.Header)
 	if stream, onLink := r.Body.(*link.Stream); onLink && length > 0 && length <= link.Window {

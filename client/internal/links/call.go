@@ -151,8 +151,8 @@ func (call *Call) SendRequest(r *http.Request, o RequestOptions) error {
 	return call.wait(r.Context(), alone)
 }
 
-// queueBody lets a short body leave together with its request, which saves both ends a wake-up. The row
-// handover of make bench-peers needs that. The body is too short to ever get a credit.
+// queueBody lets a short body leave together with its request, which saves both ends a wake-up. The quick
+// handover of a lock needs that. The body is too short to ever get a credit.
 func (call *Call) queueBody(r *http.Request) {
 	body := make([]byte, r.ContentLength)
 	_, _ = io.ReadFull(r.Body, body) // reading from memory doesn't fail

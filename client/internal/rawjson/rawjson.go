@@ -1,5 +1,5 @@
 // Package rawjson takes apart JSON that is known to be valid. encoding/json would check and copy it again at each
-// level, which was most of the time in the benchmark "change". Invalid JSON gives meaningless parts, but no panic.
+// level, which takes most of the time for a large document. Invalid JSON gives meaningless parts, but no panic.
 package rawjson
 
 import (

@@ -33,7 +33,7 @@ type Stream struct {
 // longBuffer is enough for any body. A bytes.Buffer reuses its space only while it is half empty.
 type longBuffer [2 * Window]byte
 
-// longBuffers saves a third of the garbage of a list, see the row all of make bench-peers.
+// longBuffers saves a third of the garbage of a list.
 var longBuffers = sync.Pool{New: func() any { return new(longBuffer) }}
 
 // NewStream returns the stream of a call. It receives up to length bytes.

@@ -2,7 +2,7 @@
 //
 // A node has thousands of connections that are nearly always idle, and the stack of a waiting goroutine
 // takes 4 to 8 KiB. A new goroutine for each piece of work would slow the busy ones, because its stack
-// has to grow first. The fleets of make bench-peers need both.
+// has to grow first. The fleets of make bench NAME=fleet need both.
 package worker
 
 import (

@@ -9,7 +9,7 @@ import (
 )
 
 // ToJSON returns the document of keys as JSON, with the names of each section in order. It copies a string only
-// once, into the result, which the row "document" of bench-peers needs.
+// once, into the result, because a document can be large.
 func ToJSON(keys []Key) []byte {
 	size := len("{}\n") // callers may add the line feed
 	for _, k := range keys {

@@ -6,7 +6,6 @@
 package overload
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -24,7 +23,6 @@ const connectAtOnce = 16
 // Plan says what a process is.
 type Plan struct {
 	Load      string // one of Loads; empty for the bystanders
-	Callers   int    // of each group; 0 for the usual number
 	Duration  time.Duration
 	Endpoints []string // the leader first
 	CA        string   // file
@@ -104,7 +102,6 @@ func prepare(ctx context.Context, plan *Plan) (runs []*run, err error) {
 	}
 	var callers int
 	for _, g := range groups {
-		g.callers = cmp.Or(plan.Callers, g.callers)
 		r := &run{group: g, calls: make([]call, g.callers), tally: Tally{Name: g.name}}
 		var connecting errgroup.Group
 		connecting.SetLimit(connectAtOnce)

@@ -20,7 +20,7 @@ import java.util.stream.IntStream;
 
 /** Converts a document into records. {@link Fencekv#load} has the rules. */
 final class Binder {
-  // The JVM would build them again for each record, which shows in the benchmark "change".
+  // The JVM would build them again for each record.
   private static final ClassValue<List<RecordComponent>> COMPONENTS = new ClassValue<>() {
     @Override
     protected List<RecordComponent> computeValue(Class<?> type) {
