@@ -17,15 +17,14 @@ type changes struct {
 	deleted []*fsm.Entry // after that
 	ofTree  *fsm.Value   // the newest value or tombstone that is part of the tree; may be nil
 
-	currentMs map[uint64]int64 // by revision, when the values and tombstones were written
-
-	firstMs map[uint64]int64 // results of firstAfter
+	currentMs map[uint64]int64 // see current; nil before its first call
+	firstMs   map[uint64]int64 // results of firstAfter
 }
 
 func findChanges(s *fsm.State, prefix string) *changes {
-	c := &changes{s: s, prefix: prefix, currentMs: map[uint64]int64{}, firstMs: map[uint64]int64{}}
+	c := &changes{s: s, prefix: prefix, firstMs: map[uint64]int64{}}
 	for e := range history.Entries(s, prefix, "") {
-		c.newest, c.currentMs[e.Now.Revision] = max(c.newest, e.Now.Revision), e.Now.WallMs
+		c.newest = max(c.newest, e.Now.Revision)
 		if !e.Now.Deleted {
 			c.written = max(c.written, e.Now.Revision)
 		} else if e.Now.Revision > c.written {
@@ -35,13 +34,27 @@ func findChanges(s *fsm.State, prefix string) *changes {
 		if v == nil {
 			continue
 		}
-		c.currentMs[v.Revision] = v.WallMs // a value that expires may have followed it
 		if c.ofTree == nil || v.Revision > c.ofTree.Revision {
 			c.ofTree = v
 		}
 	}
 	c.deleted = slices.DeleteFunc(c.deleted, func(e *fsm.Entry) bool { return e.Now.Revision <= c.written })
 	return c
+}
+
+// current returns by revision when the values and tombstones were written that the keys have now. Few callers need
+// that, and it costs more than all else in findChanges.
+func (c *changes) current() map[uint64]int64 {
+	if c.currentMs == nil {
+		c.currentMs = map[uint64]int64{}
+		for e := range history.Entries(c.s, c.prefix, "") {
+			c.currentMs[e.Now.Revision] = e.Now.WallMs
+			if v, _ := c.s.TreeValueAt(e, fsm.MaxNumber); v != nil { // a value that expires may have followed it
+				c.currentMs[v.Revision] = v.WallMs
+			}
+		}
+	}
+	return c.currentMs
 }
 
 // since reports whether the keys differ from those at a revision. A key that was added and deleted again

@@ -160,7 +160,7 @@ func (sc *scope) lacksHeld(p *process, prefixes []string) bool {
 			return false // the write has failed at its canary, and the rollout judges only its own change
 		}
 		return sc.anyChanges(prefixes, func(c *changes) bool {
-			_, isCurrent := c.currentMs[revision]
+			_, isCurrent := c.current()[revision]
 			refusalCounts := p.State == wire.ConsumerRefused && c.newest != revision
 			return isCurrent && !refusalCounts
 		})
@@ -246,7 +246,7 @@ func (sc *scope) mayHaveChange(p *process) bool {
 		return true
 	}
 	return r.holdsBack() && p.Stages && p.end == expired && r.hasAdmitted(p) && p.hasEndedSince(r.Stages.Chosen+1) &&
-		p.earliestEndMs() > sc.changesUnder(sc.prefix).currentMs[r.Revision]
+		p.earliestEndMs() > sc.changesUnder(sc.prefix).current()[r.Revision]
 }
 
 // hasOlderCause reports whether some keys still have a suspect for which a service fails without the rollout's change.
