@@ -12,9 +12,8 @@ import (
 // and writes cannot crowd each other out. It is empty after eight groups.
 const maxPendingRenewals = 8 * fsm.MaxRenewals
 
-// Each entry costs every node a sync. So renewals that come in a steady stream wait for each other, as
-// make bench NAME=registrations needs. The wait grows with the size of the last entry, and so only builds up from
-// about 2,000 renewals a second.
+// Each entry costs every node a sync. So renewals that come in a steady stream wait for each other. The wait grows
+// with the size of the last entry, and so only builds up from about 2,000 renewals a second.
 const (
 	waitForRenewal = 500 * time.Microsecond
 	maxRenewalWait = 20 * time.Millisecond

@@ -30,7 +30,7 @@ var (
 	usualFleetPhases = []string{"idle", "change", "now", "rollout", "failover", "restart"}
 )
 
-// fleetOptions are the options of the command fleet, and of that row of peers.
+// fleetOptions are the options of the command fleet.
 type fleetOptions struct {
 	instances     int
 	services      int
@@ -53,12 +53,8 @@ type fleetOptions struct {
 	bound         time.Duration // of a recovery
 }
 
-func (o *options) addFleetFlags(f *flag.FlagSet, command string) {
-	o.fleet = fleetOptions{kinds: fleetKinds, addresses: fleetAddresses, phases: usualFleetPhases}
-	if command == "fleet" {
-		o.fleet.kinds = fleetKinds[:1]
-		o.fleet.addresses = fleetAddresses[:1]
-	}
+func (o *options) addFleetFlags(f *flag.FlagSet) {
+	o.fleet = fleetOptions{kinds: fleetKinds[:1], addresses: fleetAddresses[:1], phases: usualFleetPhases}
 	list := func(name, what string, chosen *[]string, names []string) {
 		usage := fmt.Sprintf("`list` of %s: %s", what, strings.Join(names, ", "))
 		if *chosen != nil {
@@ -74,8 +70,8 @@ func (o *options) addFleetFlags(f *flag.FlagSet, command string) {
 	f.IntVar(&o.fleet.changes, "changes", 10, "`number` of changes in a row, whose median counts")
 	f.StringVar(&o.fleet.clients, "clients", "../../bin/fencekv-fleet", "`binary` of ./fleet/program, with the Go client of a fleet and its bystander")
 	f.StringVar(&o.fleet.exec, "exec", "", "fencekv `binary` for a fleet of exec --watch (default: that of -fencekv)")
-	f.StringVar(&o.fleet.nodeCPUs, "node-cpus", "0", "`processors` of the nodes in fleet, overload and processor, as for taskset -c")
-	f.StringVar(&o.fleet.instanceCPUs, "instance-cpus", "1", "`processors` of a fleet's instances, and of the callers of overload and processor")
+	f.StringVar(&o.fleet.nodeCPUs, "node-cpus", "0", "`processors` of the nodes in fleet and overload, as for taskset -c")
+	f.StringVar(&o.fleet.instanceCPUs, "instance-cpus", "1", "`processors` of a fleet's instances, and of the callers of overload")
 	f.IntVar(&o.fleet.busyLoops, "busy-loops", 0, "`number` of busy loops that share the nodes' processors once a fleet has started")
 	f.BoolVar(&o.fleet.health, "health", false, "give each instance a health check; only with -stores fencekv and -kinds config")
 	f.IntVar(&o.fleet.services, "services", usualServices, "`number` of services that the instances of a fleet belong to")

@@ -129,7 +129,7 @@ func run(ctx context.Context, args []string) error {
 	f.Func("peers", "`list` of the stores to compare with: etcd or none", o.setList(&o.peers, append(peerNames, "none")))
 	f.Func("callers", "`list` of the numbers of callers for peers and protection, such as 1,64", o.setCallers)
 	f.BoolVar(&o.quick, "quick", false, "use one connection instead of looking for the best number")
-	o.addFleetFlags(f, args[0])
+	o.addFleetFlags(f)
 	o.addOverloadFlags(f)
 	o.addGapFlags(f)
 	if err := f.Parse(args[1:]); err != nil {
