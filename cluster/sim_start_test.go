@@ -12,18 +12,24 @@ import (
 )
 
 // slowSnapshots take as long to read as those of a large store.
-type slowSnapshots struct{ raft.SnapshotStore }
-
-const slowRead = 2 * time.Second
+type slowSnapshots struct {
+	raft.SnapshotStore
+	read time.Duration
+}
 
 func (s slowSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	time.Sleep(slowRead)
+	time.Sleep(s.read)
 	return s.SnapshotStore.Open(id)
 }
 
-// If this fails, a large cluster is idle for half a second of each restart, or a follower that
+// If this fails, a cluster is idle for half a second of each restart, or a follower that
 // starts again deposes the leader.
-func TestElectionAfterLongStart(t *testing.T) {
+func TestElectionAfterStart(t *testing.T) {
+	t.Run("small store", func(t *testing.T) { checkElectionAfterStart(t, 0) })
+	t.Run("large store", func(t *testing.T) { checkElectionAfterStart(t, 2*time.Second) })
+}
+
+func checkElectionAfterStart(t *testing.T, slowRead time.Duration) {
 	runStory(t, func(w *simWorld, net *simNet) bool {
 		leader := w.awaitLeader("")
 		for i := range 2 * simSnapshotEntries {
@@ -34,7 +40,7 @@ func TestElectionAfterLongStart(t *testing.T) {
 		time.Sleep(2 * simSnapshotInterval)
 		for name, sim := range net.nodes {
 			net.crash(name)
-			sim.stores.Snapshots = slowSnapshots{sim.stores.Snapshots}
+			sim.stores.Snapshots = slowSnapshots{sim.stores.Snapshots, slowRead}
 		}
 		for _, name := range net.names {
 			net.start(name)
@@ -53,7 +59,7 @@ func TestElectionAfterLongStart(t *testing.T) {
 		net.crash(follower)
 		net.SetLink(leader, follower, sim.Link{Lost: true})
 		net.start(follower)
-		time.Sleep(2 * slowRead)
+		time.Sleep(slowRead + 2*time.Second)
 		if term() != before {
 			w.t.Errorf("the start of a follower raised the term from %d to %d", before, term())
 		}

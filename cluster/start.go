@@ -73,7 +73,6 @@ func (n *Node) begin(form func(*formation) error) {
 	if err == nil {
 		err = n.rivals.Open()
 	}
-	began := time.Now()
 	if err == nil {
 		err = n.startRaft()
 	}
@@ -95,7 +94,7 @@ func (n *Node) begin(form func(*formation) error) {
 	n.life.Run(n.clocks.Run)
 	n.life.Run(n.members.WatchLog)
 	n.life.Run(func() {
-		if time.Since(began) >= n.cfg.heartbeat() {
+		if stored > 0 {
 			n.members.HastenElection()
 		}
 		n.awaitReplay(stored)

@@ -41,7 +41,7 @@ type Snapshotter struct {
 	Troubles *trouble.Set
 
 	Interval        time.Duration // between two looks at the backlog
-	LeastEntries    uint64        // between two snapshots
+	LeastEntries    uint64        // between two snapshots of a busy node
 	TrailingEntries uint64        // that stay in the log behind a snapshot
 
 	FreeSpace  func() (uint64, error)
@@ -64,6 +64,7 @@ func (c *Snapshotter) Run() {
 	tick := time.NewTicker(c.Interval)
 	defer tick.Stop()
 	newest, stretch := c.Elapsed(), 1+rand.Float64()/2
+	quiet := calm{since: newest, lookedAt: newest, index: c.Store.Head.Load().Index}
 	c.Store.Backlog.markStored(c.Stores.Log) // here, so that the start does not wait for it
 	for {
 		select {
@@ -82,7 +83,9 @@ func (c *Snapshotter) Run() {
 		old := head.Index > behind.index.Load() && c.Elapsed()-newest >= snapshotMaxAge
 		// Later, the log may have taken the space of the snapshot that would free it.
 		early := behind.bytes() >= tightSegments*c.Stores.SegmentBytes && c.isTight()
-		if !old && !early && !behind.due(head, c.LeastEntries, stretch) {
+		isCalm := quiet.look(c.Elapsed(), head.Index).Seconds() >= calmTime.Seconds()*stretch
+		handy := isCalm && behind.dueInCalm(head, c.LeastEntries)
+		if !old && !early && !handy && !behind.due(head, c.LeastEntries, stretch) {
 			c.noteResult(nil) // another snapshot has taken the place of one that failed
 			continue
 		}

@@ -191,9 +191,8 @@ func (g *Raft) Silence() {
 	g.network.CloseStreams() // Close leaves the streams that carry heartbeats
 }
 
-// HastenElection is for a node that has spent a whole heartbeat timeout reading its snapshot. A
-// leader would have called meanwhile, so the node does not wait that long a second time. If there is
-// a leader after all, the others refuse the pre-vote and nothing changes.
+// HastenElection is for a node that starts again. The whole cluster may have been down, so it does not wait a
+// heartbeat timeout for a leader. If there is one, the others refuse the pre-vote and nothing changes.
 func (g *Raft) HastenElection() {
 	if !g.cfg.Life.Pause(2*g.cfg.RTT + rand.N(10*g.cfg.RTT)) { // by chance, so that votes are rarely split
 		return
