@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/procfs"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/fencekv/fencekv/client"
@@ -25,6 +26,9 @@ const (
 	footprintRest = 15 * time.Second
 	footprintRate = 800 // puts a second
 	plainCallers  = 64  // each has a connection
+
+	restBeforeRestart = time.Minute
+	afterRestart      = 3 * time.Second // two nodes are enough for a write, so the third may still be starting
 )
 
 // footprintFill is a way to write the keys. It decides what a store remembers beside them.
@@ -60,17 +64,27 @@ func footprintFillNames() (names []string) {
 	return names
 }
 
-// footprintSteps run in this order on one cluster, after it was filled. Each gives a row of the report.
+// footprintSteps run in this order on one cluster. Each returns a figure for each of its rows.
 var footprintSteps = []struct {
-	label   string
-	measure func(*footprintRun, context.Context) (float64, error)
+	rows    []string
+	measure func(*footprintRun, context.Context) ([]float64, error)
 }{
-	{fmt.Sprintf("resident MB of the largest node, %s after filling", footprintRest), (*footprintRun).rest},
-	{fmt.Sprintf("the same with %d puts a second", footprintRate), (*footprintRun).overwrite},
-	{"ms from `kill -9` and restart of all nodes to the next write", (*footprintRun).restart},
+	{[]string{
+		"keys written in a second",
+		"µs of all nodes' processor time for each key",
+		"peak MB of the largest node meanwhile",
+	}, (*footprintRun).measureFill},
+	{[]string{fmt.Sprintf("resident MB of the largest node, %s after filling", footprintRest)}, (*footprintRun).rest},
+	{[]string{fmt.Sprintf("the same with %d puts a second", footprintRate)}, (*footprintRun).overwrite},
+	{[]string{
+		"ms from `kill -9` and restart of all nodes to the next write, after a minute's rest",
+		"ms of all nodes' processor time until that write",
+		fmt.Sprintf("the same until %s later", afterRestart),
+		"peak MB of the largest node in that restart",
+	}, (*footprintRun).restart},
 }
 
-// footprint measures what fencekv and etcd take from a machine while they are not busy. Only one
+// footprint measures what fencekv and etcd take from a machine while they are filled, rest and restart. Only one
 // cluster runs at a time.
 func footprint(ctx context.Context, o *options) error {
 	t := &table{}
@@ -90,7 +104,7 @@ func footprint(ctx context.Context, o *options) error {
 func compareFootprints(ctx context.Context, o *options, fill footprintFill, t *table) error {
 	c := lineup{title: fmt.Sprintf("%d keys of %d bytes, by %s", o.keys, footprintSize, fill.label)}
 	for _, step := range footprintSteps {
-		c.labels = append(c.labels, step.label)
+		c.labels = append(c.labels, step.rows...)
 	}
 	return c.run(ctx, o, t, func(s store, found figures) error { return measureFootprint(ctx, o, fill, s.(plainStore), found) })
 }
@@ -103,17 +117,16 @@ func measureFootprint(ctx context.Context, o *options, fill footprintFill, s pla
 	if err != nil {
 		return err
 	}
-	r := &footprintRun{options: o, store: s, put: put}
-	if err := r.fill(ctx, fill); err != nil {
-		return fmt.Errorf("%s: %s: %w", s.name(), fill.label, err)
-	}
+	r := &footprintRun{options: o, store: s, how: fill, put: put}
 	for _, step := range footprintSteps {
-		figure, err := step.measure(r, ctx)
+		measured, err := step.measure(r, ctx)
 		if err != nil {
-			return fmt.Errorf("%s: %s: %w", s.name(), step.label, err)
+			return fmt.Errorf("%s: %s: %s: %w", s.name(), fill.label, step.rows[0], err)
 		}
-		fmt.Fprintf(os.Stderr, "%s: %s: %.1f\n", s.name(), step.label, figure)
-		found[step.label] = append(found[step.label], figure)
+		for i, row := range step.rows {
+			fmt.Fprintf(os.Stderr, "%s: %s: %.1f\n", s.name(), row, measured[i])
+			found[row] = append(found[row], measured[i])
+		}
 	}
 	return nil
 }
@@ -122,7 +135,19 @@ func measureFootprint(ctx context.Context, o *options, fill footprintFill, s pla
 type footprintRun struct {
 	*options
 	store plainStore
+	how   footprintFill
 	put   putFunc
+}
+
+func (r *footprintRun) measureFill(ctx context.Context) ([]float64, error) {
+	begin := time.Now()
+	cpu, err := cpuDuring(r.store, func() error { return r.fill(ctx, r.how) })
+	if err != nil {
+		return nil, err
+	}
+	rate := float64(r.keys) / time.Since(begin).Seconds()
+	peak, err := largestPeak(r.store)
+	return []float64{rate, 1000 * cpu / float64(r.keys), peak}, err
 }
 
 func (r *footprintRun) fill(ctx context.Context, how footprintFill) error {
@@ -138,38 +163,80 @@ func (r *footprintRun) fill(ctx context.Context, how footprintFill) error {
 	}))
 }
 
-func (r *footprintRun) rest(ctx context.Context) (megabytes float64, err error) {
-	select {
-	case <-ctx.Done():
-		return 0, ctx.Err()
-	case <-time.After(footprintRest):
-		return largestResident(r.store)
+func (r *footprintRun) rest(ctx context.Context) ([]float64, error) {
+	if err := restFor(ctx, footprintRest); err != nil {
+		return nil, err
 	}
+	megabytes, err := largestResident(r.store)
+	return []float64{megabytes}, err
 }
 
 // overwrite returns the median of the second half of the run, because memory rises and falls with
 // each garbage collection.
-func (r *footprintRun) overwrite(ctx context.Context) (megabytes float64, err error) {
+func (r *footprintRun) overwrite(ctx context.Context) ([]float64, error) {
 	const parts = 10
 	w := work{clients: usualInFlight, rate: footprintRate, duration: r.duration / parts, keys: min(r.keys, cmp.Or(r.written, r.keys))}
 	samples := make([]float64, parts)
 	for i := range samples {
 		err := checkComplete(w.loop(ctx, func(ctx context.Context, _ int, key string) error { return r.put(ctx, key) }))
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
 		if samples[i], err = largestResident(r.store); err != nil {
-			return 0, err
+			return nil, err
 		}
 	}
-	return median(samples[parts/2:]), nil
+	return []float64{median(samples[parts/2:])}, nil
 }
 
-func (r *footprintRun) restart(ctx context.Context) (milliseconds float64, err error) {
+func (r *footprintRun) restart(ctx context.Context) ([]float64, error) {
+	if err := restFor(ctx, restBeforeRestart); err != nil {
+		return nil, err
+	}
 	r.store.stop()
 	begin := time.Now()
-	err = r.store.start(ctx)
-	return millis(time.Since(begin)), err
+	if err := r.store.start(ctx); err != nil {
+		return nil, err
+	}
+	took := time.Since(begin)
+	atWrite, err := usageOf(r.store.processes())
+	if err != nil {
+		return nil, err
+	}
+	if err := restFor(ctx, afterRestart); err != nil {
+		return nil, err
+	}
+	later, err := usageOf(r.store.processes())
+	if err != nil {
+		return nil, err
+	}
+	peak, err := largestPeak(r.store)
+	return []float64{millis(took), millis(atWrite.cpu), millis(later.cpu), peak}, err
+}
+
+func restFor(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}
+
+// largestPeak returns the most memory that any node of s has had since its start.
+func largestPeak(s store) (megabytes float64, err error) {
+	for _, p := range s.processes() {
+		proc, err := procfs.NewProc(p.Pid())
+		if err != nil {
+			return 0, err
+		}
+		status, err := proc.NewStatus()
+		if err != nil {
+			return 0, err
+		}
+		megabytes = max(megabytes, float64(status.VmHWM)/1e6)
+	}
+	return megabytes, nil
 }
 
 // checkComplete returns an error if a run or one of its calls failed. It warns of calls that were not sent.
