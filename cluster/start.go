@@ -80,6 +80,7 @@ func (n *Node) begin(form func(*formation) error) {
 		n.fail(err)
 		return
 	}
+	hasRunBefore := stored > 0 || n.store.Head.Load().Index > 0 // a snapshot may have no log behind it
 	n.life.Run(func() { n.life.UntilDown(n.proposer.run) })
 	n.life.Run(n.leader.run)
 	n.life.Run(n.commits.Run)
@@ -94,7 +95,7 @@ func (n *Node) begin(form func(*formation) error) {
 	n.life.Run(n.clocks.Run)
 	n.life.Run(n.members.WatchLog)
 	n.life.Run(func() {
-		if stored > 0 {
+		if hasRunBefore {
 			n.members.HastenElection()
 		}
 		n.awaitReplay(stored)

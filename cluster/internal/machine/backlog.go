@@ -168,7 +168,7 @@ func (b *backlog) due(head *fsm.Head, least uint64, stretch float64) bool {
 		float64(b.bytes()) >= float64(bytes)*stretch
 }
 
-// dueInCalm is due for a node that is calm.
+// dueInCalm reports whether a calm node should take a snapshot, to shorten its next start.
 func (b *backlog) dueInCalm(head *fsm.Head, least uint64) bool {
 	return head.Index >= b.index.Load()+max(leastCalmEntries, maxEntries(head, least)/calmShare)
 }

@@ -84,8 +84,8 @@ func (c *Snapshotter) Run() {
 		// Later, the log may have taken the space of the snapshot that would free it.
 		early := behind.bytes() >= tightSegments*c.Stores.SegmentBytes && c.isTight()
 		isCalm := quiet.look(c.Elapsed(), head.Index).Seconds() >= calmTime.Seconds()*stretch
-		handy := isCalm && behind.dueInCalm(head, c.LeastEntries)
-		if !old && !early && !handy && !behind.due(head, c.LeastEntries, stretch) {
+		dueInCalm := isCalm && behind.dueInCalm(head, c.LeastEntries)
+		if !old && !early && !dueInCalm && !behind.due(head, c.LeastEntries, stretch) {
 			c.noteResult(nil) // another snapshot has taken the place of one that failed
 			continue
 		}
