@@ -36,7 +36,7 @@ func (s *segmentScan) GetLog(index uint64, log *raft.Log) error {
 		begun++
 	}
 	if begun > 0 {
-		s.load(s.segments[begun-1])
+		s.load(s.segments[begun-1], index)
 		s.segments = s.segments[begun:]
 	}
 	if index < s.base || index-s.base >= uint64(len(s.entries)) {
@@ -50,11 +50,11 @@ func (s *segmentScan) GetLog(index uint64, log *raft.Log) error {
 	return s.decode(log)
 }
 
-// load makes a segment the current one. It has no entries if it cannot be read. A full segment also
-// has none unless its checksums are right up to its index, which raft-wal is going to use later.
-func (s *segmentScan) load(info types.SegmentInfo) {
+// load makes a segment the current one, to read it from the entry at from. It has no entries if it cannot be read.
+// A full segment also has none unless its checksums are right up to its index, which raft-wal is going to use later.
+func (s *segmentScan) load(info types.SegmentInfo, from uint64) {
 	s.base, s.entries = info.BaseIndex, nil
-	if last, _ := s.LastIndex(); last-info.BaseIndex < uint64(info.SizeLimit)/(8<<10) {
+	if last, _ := s.LastIndex(); last-from < uint64(info.SizeLimit)/(8<<10) {
 		return // the file has its full size from the beginning, so reading a few entries is cheaper
 	}
 	file, err := os.Open(filepath.Join(s.dir, segment.FileName(info)))
