@@ -10,10 +10,13 @@ import (
 // existingKeys holds the entries of the keys that exist. It packs and unpacks them.
 type existingKeys struct {
 	keyTree
-	packer packer
+	packer   packer
+	wasLarge bool // the store has grown large enough for packing, so packEarlier has run
 }
 
-func (x *existingKeys) copy() existingKeys { return existingKeys{x.keyTree.copy(), x.packer} }
+func (x *existingKeys) copy() existingKeys {
+	return existingKeys{x.keyTree.copy(), x.packer, x.wasLarge}
+}
 
 // Get returns the entry of key, and whether it exists.
 func (x *existingKeys) Get(key string) (*Entry, bool) {
@@ -34,6 +37,9 @@ func (x *existingKeys) replace(e *Entry) *Entry {
 	case e.Now.Deleted:
 		old = x.remove(e.Key)
 	case packing.Applies(x.Len()+1) && e.isPackable():
+		if !x.wasLarge && !packing.Applies(x.Len()) {
+			x.packEarlier()
+		}
 		return x.put(e.Key, x.packer.pack(e)).entry(e.Key)
 	default:
 		old = x.put(e.Key, wholeEntry(e))
@@ -44,6 +50,24 @@ func (x *existingKeys) replace(e *Entry) *Entry {
 		}
 	}
 	return old.entry(e.Key)
+}
+
+// packEarlier packs the entries from the time when the store was small. That takes some milliseconds, so a store
+// whose size hovers at the threshold does it only once.
+func (x *existingKeys) packEarlier() {
+	x.wasLarge = true
+	var whole []*Entry
+	x.ascend("", func(key string, stored storedEntry) bool {
+		if !stored.isPacked() {
+			whole = append(whole, stored.entry(key))
+		}
+		return true
+	})
+	for _, e := range whole {
+		if e.isPackable() {
+			x.put(e.Key, x.packer.pack(e))
+		}
+	}
 }
 
 // changeOf returns the change that has just stored e. A node keeps its recent changes for watches. If they

@@ -65,6 +65,28 @@ func TestOnlyNodesPack(t *testing.T) {
 	}
 }
 
+// If this fails, a large store keeps its first keys in the form that needs more memory, or changes them.
+func TestGrowingStorePacksEarlierKeys(t *testing.T) {
+	const large = 100
+	packFrom(t, large)
+	batch, index := loaded(large - 1)
+	small := batch.State()
+	batch.Apply(fsm.Position{Index: index + 1, Term: 1}, benchPut(large, "last"))
+	grown := batch.State()
+	for want := range small.Entries("", "") {
+		if small.Entry(want.Key) != want {
+			t.Fatalf("%s is packed in the small store", want.Key)
+		}
+		got := grown.Entry(want.Key)
+		if got == want {
+			t.Fatalf("%s is whole in the large store", want.Key)
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Fatalf("%s (-want +got):\n%s", want.Key, diff)
+		}
+	}
+}
+
 // If this fails, a secret stays in memory after it was erased, or a store needs more memory than its size says.
 func TestDroppedValuesLeaveMemory(t *testing.T) {
 	erase := func(w *world) { w.is(w.do("erase", &fsm.Erase{Key: "app/a"}), fsm.OutcomeApplied, fsm.Erased) }
