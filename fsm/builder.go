@@ -40,7 +40,8 @@ func (s *State) Header() Header {
 // Builder makes a State from the parts in a snapshot. Request records must be added in order of
 // their revisions. Everything else may come in any order, but sorted is fastest.
 type Builder struct {
-	s *State
+	s      *State
+	loader keyLoader // of LoadEntry
 }
 
 // NewBuilder returns a builder for a State with header h.
@@ -176,6 +177,9 @@ var ErrRecordTwice = errors.New("one request has two records")
 
 // State returns the finished state. The builder must not be used afterwards.
 func (b *Builder) State() (*State, error) {
+	if b.loader.length > 0 {
+		b.s.entries.keyTree = b.loader.tree()
+	}
 	lasting, brief := &b.s.lasting, &b.s.brief
 	if !lasting.byKey.load(&lasting.byAge) || !brief.byKey.load(&brief.byAge) || !lasting.short.Reindex() || !brief.short.Reindex() {
 		return nil, ErrRecordTwice

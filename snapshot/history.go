@@ -47,7 +47,7 @@ func (w *writer) writeHistory(s *fsm.State) {
 func decodeRetained(d *codec.Decoder, in *interner) *fsm.RetainedValue {
 	key := in.string(d)
 	v, id := decodeValue(d, in)
-	v.RequestID = string(id)
+	v.Data, v.RequestID = in.keepData(v.Data), string(id)
 	return &fsm.RetainedValue{Key: key, Value: &v, SinceMs: d.Int()}
 }
 

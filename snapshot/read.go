@@ -28,10 +28,12 @@ const NoLimit = math.MaxInt64
 // of r.
 func Read(r io.Reader, limit int64) (*fsm.State, Info, error) {
 	var builder *fsm.Builder
-	info, err := read(r, limit, &interner{}, func(h fsm.Header) { builder = fsm.NewBuilder(h) }, func(record any) {
+	// In a damaged file, an entry can come before the header.
+	intern := &interner{isCopied: func(e *fsm.Entry) bool { return builder != nil && builder.Copies(e) }}
+	info, err := read(r, limit, intern, func(h fsm.Header) { builder = fsm.NewBuilder(h) }, func(record any) {
 		switch record := record.(type) {
 		case *fsm.Entry:
-			builder.AddEntry(record)
+			builder.LoadEntry(record) // the checker has seen to their order
 		case *fsm.RetainedValue:
 			builder.AddRetained(record)
 		case fsm.Policy:

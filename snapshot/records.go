@@ -64,9 +64,7 @@ func encodeEntry(e *codec.Encoder, entry *fsm.Entry) {
 func decodeEntry(d *codec.Decoder, in *interner) *fsm.Entry {
 	keyBytes, created := d.View(maxText), d.Uint()
 	now, id := decodeValue(d, in)
-	var key string
-	key, now.RequestID = in.keyAndID(now.Revision, keyBytes, id)
-	entry := in.newEntry(key, created, now)
+	entry := in.borrowEntry(keyBytes, id, created, now)
 	if n := d.Count(maxText); n > 0 {
 		entry.Earlier = make([]*fsm.Value, 0, n)
 		for range n {
@@ -76,7 +74,10 @@ func decodeEntry(d *codec.Decoder, in *interner) *fsm.Entry {
 		}
 	}
 	entry.DeletedMs = d.Int()
-	return entry
+	if in.discard || in.isCopied(entry) {
+		return entry
+	}
+	return in.keepEntry()
 }
 
 // The flags of a value. Only a state of level 2 has leased ones, so in format 1 this byte is a boolean.
@@ -137,10 +138,10 @@ func encodeValue(e *codec.Encoder, v *fsm.Value) {
 	e.Int(v.WallMs)
 }
 
-// decodeValue leaves it to the caller to copy the request ID into the value.
+// decodeValue leaves it to the caller to copy the data, and the request ID into the value.
 func decodeValue(d *codec.Decoder, in *interner) (v fsm.Value, requestID []byte) {
 	var a fsm.Attributes
-	v.Data, a.ContentType = in.data(d), in.string(d)
+	v.Data, a.ContentType = d.View(maxRecord), in.string(d)
 	flags := d.Byte()
 	a.Origin, a.HasSpare = fsm.Origin(flags>>originShift&originMask), flags&flagHasSpare != 0
 	a.Deleted, a.Leased, a.NoPast = flags&flagDeleted != 0, flags&flagLeased != 0, flags&flagNoPast != 0

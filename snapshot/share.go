@@ -12,6 +12,8 @@ type interner struct {
 	// discard says that nobody keeps the records. Entries and request records are then only valid
 	// until the next record is read, including their strings.
 	discard bool
+	// isCopied reports whether the same holds for one entry. It is required unless discard is set.
+	isCopied func(*fsm.Entry) bool
 
 	known      map[string]string
 	attributes fsm.AttributeCache
@@ -52,36 +54,44 @@ func (in *interner) string(d *codec.Decoder) string {
 	return s
 }
 
-// data reads the data of a value.
-func (in *interner) data(d *codec.Decoder) []byte {
-	if in.discard {
-		return d.View(maxRecord)
+// keepData returns a copy of a value's data, unless nobody keeps the records.
+func (in *interner) keepData(data []byte) []byte {
+	switch {
+	case in.discard:
+		return data
+	case len(data) == 0:
+		return nil
 	}
-	return d.Blob(maxRecord)
+	return append(make([]byte, 0, len(data)), data...)
 }
 
-// newEntry is fsm.NewEntry, but allocates nothing for an entry that nobody keeps.
-func (in *interner) newEntry(key string, createRevision uint64, now fsm.Value) *fsm.Entry {
-	if !in.discard {
-		return fsm.NewEntry(key, createRevision, now)
-	}
-	in.value, in.entry = now, fsm.Entry{Key: key, CreateRevision: createRevision, Now: &in.value}
+// borrowEntry is fsm.NewEntry, but allocates nothing. The entry is only valid until the next record is read.
+func (in *interner) borrowEntry(key, id []byte, createRevision uint64, now fsm.Value) *fsm.Entry {
+	in.text, in.before = in.before, in.text
+	in.text = append(append(append(in.text[:0], key...), 0), id...)
+	both := unsafe.String(unsafe.SliceData(in.text), len(in.text))
+	now.RequestID = both[len(key)+1:]
+	in.value, in.entry = now, fsm.Entry{Key: both[:len(key)], CreateRevision: createRevision, Now: &in.value}
 	return &in.entry
 }
 
-// keyAndID copies the key and request ID of the write at revision into one string, and returns both.
-func (in *interner) keyAndID(revision uint64, key, id []byte) (string, string) {
-	in.text, in.before = in.before, in.text
-	in.text = append(append(append(in.text[:0], key...), 0), id...)
-	both := in.keep(in.text)
-	if !in.discard && revision > in.horizon {
-		page := &in.recordKeys[revision/recordKeyPage%uint64(len(in.recordKeys))]
+// keepEntry returns a lasting copy of the borrowed entry. Its key and request ID are parts of one string.
+func (in *interner) keepEntry() *fsm.Entry {
+	both, keyLength, now := string(in.text), len(in.entry.Key), in.value
+	if now.Revision > in.horizon {
+		page := &in.recordKeys[now.Revision/recordKeyPage%uint64(len(in.recordKeys))]
 		if *page == nil {
 			*page = new([recordKeyPage]string)
 		}
-		(*page)[revision%recordKeyPage] = both
+		(*page)[now.Revision%recordKeyPage] = both
 	}
-	return both[:len(key)], both[len(key)+1:]
+	now.Data, now.RequestID = in.keepData(now.Data), both[keyLength+1:]
+	kept := fsm.NewEntry(both[:keyLength], in.entry.CreateRevision, now)
+	kept.Earlier, kept.DeletedMs = in.entry.Earlier, in.entry.DeletedMs
+	for _, v := range kept.Earlier {
+		v.Data = in.keepData(v.Data)
+	}
+	return kept
 }
 
 // recordKey returns the key of the request record at revision as a string.

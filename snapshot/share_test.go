@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/state/packing"
 	"github.com/fencekv/fencekv/snapshot"
 )
 
@@ -91,4 +92,36 @@ func TestMemoryOfAKey(t *testing.T) {
 		return nil
 	})
 	atMost("allocations to verify it", c.allocations, 0.1)
+}
+
+// If this fails, a node starts with keys that point into a reused buffer, or it makes garbage for each key.
+func TestReadPacksWithoutGarbage(t *testing.T) {
+	h := fsm.New().Header()
+	h.Settings = fsm.DefaultSettings()
+	h.Settings.MaxRequests = 100
+	written := putKeys(t, stateOf(t, parts{Header: h}), valueBytes, func(int) bool { return true })
+	written = putKeys(t, written, 7, func(i int) bool { return i%100 == 0 })
+	written = putKeys(t, written, 2_000, func(i int) bool { return i%150 == 0 }) // too large to pack
+	var file, again bytes.Buffer
+	if _, err := snapshot.Write(&file, written); err != nil {
+		t.Fatal(err)
+	}
+
+	defer packing.From(packing.From(10))
+	read, c := costOf(func() *fsm.State {
+		s, _, err := snapshot.Read(bytes.NewReader(file.Bytes()), snapshot.NoLimit)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return s
+	})
+	if c.allocations > 2.3 {
+		t.Errorf("%.1f allocations for each key, want little more than its name and its packed bytes", c.allocations)
+	}
+	if _, err := snapshot.Write(&again, read); err != nil {
+		t.Fatal(err)
+	}
+	if !bytes.Equal(file.Bytes(), again.Bytes()) {
+		t.Error("the state that was read differs from the one that was written")
+	}
 }
