@@ -52,11 +52,29 @@ const (
 	burstGarbage  = 32 << 20 // bytes, at most
 )
 
+// A busy node trades memory for fewer collections. But the cost of one follows the pointers and the stacks far more
+// than the size of the heap, so packed keys need little garbage. See the peak in make bench NAME=footprint.
+const (
+	busyHeap       = 160 << 20 // bytes, garbage included, that a busy node may always have
+	busyGrowth     = 60        // percent, at least
+	busyPerPointer = 4         // bytes of garbage for each scannable byte
+	busyFrequency  = 4         // collections in paceEvery, at most
+)
+
+// busyGarbage returns how many bytes a busy node allocates between two collections.
+func busyGarbage(heap heapStats, allocated int64) int64 {
+	forCost := heap.scannable*busyPerPointer + heap.stacks*burstPerStack
+	return max(leastGarbage, busyHeap-heap.live, heap.live*busyGrowth/100, forCost, allocated/busyFrequency)
+}
+
 // growthWith is growthAt for a heap whose contents are known.
 func growthWith(heap heapStats, allocated int64) int {
 	usual := growthAt(heap.live, allocated)
 	if allocated >= busyRate {
-		return usual
+		if heap.starting { // nearly all that a start allocates stays, so a collection gains little
+			return usual
+		}
+		return int(min(busyGarbage(heap, allocated)*100/max(heap.live, 1), int64(usual)))
 	}
 	burst := min(heap.stacks*burstPerStack, burstGarbage)
 	steady := allocated * int64(leanGarbageTime/paceEvery)

@@ -20,9 +20,11 @@ const (
 type heapStats struct {
 	live      int64 // at the last collection
 	allocated int64 // since the process started
-	scannable int64 // may have pointers, garbage included
+	scannable int64 // may have pointers, and includes the garbage since the last collection
 	stacks    int64 // of all goroutines
 	resident  int64 // objects, garbage, and free pages that the system has not got back
+
+	starting bool // the node is building its state
 }
 
 // pacedHeap is what a pacer controls.
@@ -42,10 +44,11 @@ type pacedHeap interface {
 type pacer struct {
 	heap pacedHeap
 
-	counted int64   // heapStats.allocated at the last tick
-	recent  []int64 // the rate at each tick in calmTime
-	rate    int64   // smoothed
-	percent int
+	tickedAt time.Time
+	counted  int64   // heapStats.allocated at that time
+	recent   []int64 // the rate at each tick in calmTime
+	rate     int64   // smoothed
+	percent  int
 
 	shrunk   bool // and not busy since
 	shrunkAt time.Time
@@ -67,7 +70,9 @@ func pace(ctx context.Context, heap pacedHeap) {
 			collected = heap.nextCollection()
 			stats = heap.stats()
 		case <-tick:
+			scannable := stats.scannable // the garbage must not count, or it would be a reason for more of it
 			stats = heap.stats()
+			stats.scannable = scannable
 			p.record(stats.allocated - p.counted)
 			p.counted = stats.allocated
 		}
@@ -76,13 +81,17 @@ func pace(ctx context.Context, heap pacedHeap) {
 
 // record adds the rate of one tick.
 func (p *pacer) record(rate int64) {
+	p.tickedAt = time.Now()
 	p.recent = append(p.recent[1:], rate)
 	p.rate = min(max(rate, p.rate/4*3), slices.Max(p.recent))
 }
 
 func (p *pacer) adjust(stats heapStats) {
 	rate := max(p.rate, stats.allocated-p.counted)
-	if percent := growthWith(stats, rate); percent != p.percent {
+	// Soon after a tick, a burst has allocated only a part of its rate.
+	passed := min(max(time.Since(p.tickedAt), paceEvery/busyFrequency), paceEvery)
+	expected := int64(float64(stats.allocated-p.counted) * float64(paceEvery) / float64(passed))
+	if percent := growthWith(stats, max(rate, expected)); percent != p.percent {
 		p.heap.setGrowth(percent)
 		p.percent = percent
 	}

@@ -102,9 +102,15 @@ func (h *simulatedHeap) allocate(rate int64, d time.Duration) {
 func TestPacerShrinksAfterLoad(t *testing.T) {
 	simulateHeap(t, largeStore, func(t *testing.T, h *simulatedHeap) {
 		before := h.state()
-		h.allocate(400<<20, 2*time.Minute)
-		if s := h.state(); s.percent != maxGrowth || s.smallPages || s.shrinks != before.shrinks {
-			t.Errorf("the busy heap is held back: %+v", s)
+		const seconds = 120
+		h.allocate(400<<20, seconds*time.Second)
+		busy := h.state()
+		collectsOften := busy.collections-before.collections > (seconds+1)*busyFrequency
+		if collectsOften || busy.smallPages || busy.shrinks != before.shrinks {
+			t.Errorf("the busy heap is held back: %+v", busy)
+		}
+		if busy.resident > 210<<20 {
+			t.Errorf("the busy heap has %d MiB", busy.resident>>20)
 		}
 		h.allocate(4<<20, 15*time.Second)
 		if s := h.state(); s.resident > 112<<20 || !s.smallPages {

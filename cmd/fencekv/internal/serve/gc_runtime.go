@@ -28,7 +28,7 @@ func paceCollector(ctx context.Context, memory int64) (replayed func()) {
 	var lower, upper heapPieces
 	adviseOnce.Do(func() { lower, upper = adviseHugePages(min(startHeap, memory/4)) })
 	starting, started := context.WithTimeout(ctx, longestStart)
-	go pace(ctx, runtimeHeap{pieces: lower})
+	go pace(ctx, runtimeHeap{pieces: lower, starting: starting})
 	go func() {
 		<-starting.Done()
 		upper.setHuge(false)
@@ -42,9 +42,12 @@ func paceCollector(ctx context.Context, memory int64) (replayed func()) {
 type heapPieces []uintptr
 
 // runtimeHeap is the pacedHeap of this process.
-type runtimeHeap struct{ pieces heapPieces }
+type runtimeHeap struct {
+	pieces   heapPieces
+	starting context.Context // ends with the start
+}
 
-func (runtimeHeap) stats() heapStats {
+func (h runtimeHeap) stats() heapStats {
 	samples := []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"},
 		{Name: "/gc/heap/allocs:bytes"},
@@ -55,7 +58,10 @@ func (runtimeHeap) stats() heapStats {
 	}
 	metrics.Read(samples)
 	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
-	return heapStats{live: value(0), allocated: value(1), scannable: value(2), stacks: value(3), resident: value(4) + value(5)}
+	return heapStats{
+		live: value(0), allocated: value(1), scannable: value(2), stacks: value(3), resident: value(4) + value(5),
+		starting: h.starting.Err() == nil,
+	}
 }
 
 func (runtimeHeap) nextCollection() <-chan struct{} {

@@ -45,9 +45,29 @@ func TestGrowthFollowsPointers(t *testing.T) {
 	}{
 		"calm, few pointers":  {10 << 20, 30 << 20, leanGrowth},
 		"calm, many pointers": {10 << 20, 200 << 20, calmGrowth},
-		"busy, few pointers":  {200 << 20, 30 << 20, growthFor(live)},
+		"busy, few pointers":  {200 << 20, 30 << 20, busyGrowth},
+		"busy, many pointers": {200 << 20, 200 << 20, growthFor(live)},
 	} {
 		if got := growthWith(heapStats{live: live, scannable: c.scannable}, c.allocated); got != c.want {
+			t.Errorf("%s: %d %%, want %d", name, got, c.want)
+		}
+	}
+}
+
+// If this fails, a bulk load needs several times the memory of its keys, or collections slow down a node
+// that has few keys, has large values, or is starting.
+func TestGarbageOfBusyNode(t *testing.T) {
+	for name, c := range map[string]struct {
+		heap      heapStats
+		allocated int64
+		want      int
+	}{
+		"bulk load":    {heapStats{live: 100 << 20, scannable: 14 << 20, stacks: 1 << 20}, 200 << 20, 64},
+		"few keys":     {heapStats{live: 30 << 20, scannable: 10 << 20}, 200 << 20, maxGrowth},
+		"large values": {heapStats{live: 100 << 20, scannable: 2 << 20}, 800 << 20, 200},
+		"start":        {heapStats{live: 100 << 20, scannable: 14 << 20, starting: true}, 200 << 20, maxGrowth},
+	} {
+		if got := growthWith(c.heap, c.allocated); got != c.want {
 			t.Errorf("%s: %d %%, want %d", name, got, c.want)
 		}
 	}
