@@ -58,7 +58,8 @@ type pacer struct {
 // pace controls heap until ctx ends.
 func pace(ctx context.Context, heap pacedHeap) {
 	p := &pacer{heap: heap, recent: make([]int64, calmTime/paceEvery)}
-	p.record(garbage) // a start allocates much
+	p.counted = heap.stats().allocated // adviseHugePages has allocated much, but that is no load
+	p.record(garbage)                  // a start allocates much
 	tick := time.Tick(paceEvery)
 	collected := heap.nextCollection()
 	for stats := heap.stats(); ; {
