@@ -49,24 +49,31 @@ func (s *State) countedOf(all keyTotals) Totals {
 }
 
 // keyTotals keeps leased values apart, so that it doesn't depend on the level.
-type keyTotals struct{ ordinary, leased Totals }
+type keyTotals struct {
+	ordinary, leased Totals
+	past             pastBounds
+}
 
 func (t *keyTotals) add(more keyTotals) {
 	t.ordinary.add(more.ordinary)
 	t.leased.add(more.leased)
+	t.past.add(more.past)
 }
 
 // totals returns the totals of one key.
 func (s storedEntry) totals(key string) keyTotals {
-	var now Value
-	if s.isPacked() {
-		d := codec.NewDecoder(s.bytes())
-		d.Uint() // the age
-		now = unpackValue(d, s.attributes[0])
-	} else {
-		now = *s.entry(key).Now
+	if !s.isPacked() {
+		e := s.entry(key)
+		one := e.Now.totals(key)
+		one.past = e.past()
+		return one
 	}
-	return now.totals(key)
+	d := codec.NewDecoder(s.bytes())
+	d.Uint() // the age
+	now := unpackValue(d, s.attributes[0])
+	one := now.totals(key)
+	one.past = packedPast(d, &now)
+	return one
 }
 
 func (v *Value) totals(key string) keyTotals {
@@ -85,7 +92,10 @@ type totalsChange struct{ removed, added keyTotals }
 
 // updateTotals is called after n and the nodes under it have changed.
 func (n *keyNode) updateTotals(c *totalsChange) {
-	if !n.totals.ordinary.replace(c.removed.ordinary, c.added.ordinary) || !n.totals.leased.replace(c.removed.leased, c.added.leased) {
+	known := n.totals.ordinary.replace(c.removed.ordinary, c.added.ordinary) &&
+		n.totals.leased.replace(c.removed.leased, c.added.leased) &&
+		n.totals.past.replace(c.removed.past, c.added.past)
+	if !known {
 		n.recount()
 	}
 }

@@ -13,6 +13,10 @@ func randomEntry(random *rand.Rand, key string, revision uint64) storedEntry {
 		a.Kind = "string/1"
 	}
 	e := NewEntry(key, revision, Value{Attributes: a, Revision: revision, Data: make([]byte, random.IntN(9))})
+	e.Now.Version = 1 + random.Uint64N(3)
+	if revision > 1 && e.Now.Version > 1 {
+		e.Earlier = []*Value{{Attributes: a, Version: 1 + random.Uint64N(e.Now.Version-1), Revision: 1 + random.Uint64N(revision-1)}}
+	}
 	if random.IntN(2) == 0 {
 		return new(packer).pack(e)
 	}

@@ -2,12 +2,15 @@ package httpapi_test
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi"
+	"github.com/fencekv/fencekv/internal/state/packing"
 )
 
 // BenchmarkTreeHistory measures the handler and the state machine, without Raft and a network. The tree has
@@ -62,4 +65,58 @@ func BenchmarkTreeHistory(b *testing.B) {
 			}
 		})
 	}
+}
+
+// BenchmarkHistoryPage measures one page of 20 changes of a large tree, whose keys were written one by one. A
+// middle page is the worst case if the keys have come in random order, because each leaf then has writes on
+// both sides of it.
+func BenchmarkHistoryPage(b *testing.B) {
+	defer packing.From(packing.From(packing.LargeStore))
+	for _, keys := range []int{100_000, 1_000_000} {
+		for _, order := range []string{"sorted", "random"} {
+			b.Run(fmt.Sprintf("%d/%s", keys, order), func(b *testing.B) {
+				node := newFakeNode("n1", "http://n1.example:8700")
+				node.state = stateWithKeys(b, node.state.Header(), keys, order == "random")
+				handler, err := httpapi.New(httpapi.Config{Node: node})
+				if err != nil {
+					b.Fatal(err)
+				}
+				b.Cleanup(handler.Close)
+				for _, page := range []struct{ name, query string }{
+					{"first", ""},
+					{"tenth", fmt.Sprint("&before=", keys-9*20+1)},
+					{"middle", fmt.Sprint("&before=", keys/2)},
+				} {
+					b.Run(page.name, func(b *testing.B) {
+						for b.Loop() {
+							r, w := httptest.NewRequest("GET", "http://localhost/v1/history?prefix=app/&limit=20"+page.query, nil), httptest.NewRecorder()
+							if handler.ServeHTTP(w, r); w.Code != 200 {
+								b.Fatalf("%d: %s", w.Code, w.Body)
+							}
+						}
+					})
+				}
+			})
+		}
+	}
+}
+
+// stateWithKeys returns a state in which each revision has added one key under app/.
+func stateWithKeys(b *testing.B, header fsm.Header, keys int, shuffled bool) *fsm.State {
+	numbers := rand.New(rand.NewPCG(1, 2)).Perm(keys)
+	if !shuffled {
+		slices.Sort(numbers)
+	}
+	header.Revision = uint64(keys)
+	builder := fsm.NewBuilder(header)
+	v := fsm.Value{Attributes: &fsm.Attributes{}, Version: 1, Data: make([]byte, 100)}
+	for _, number := range numbers {
+		v.Revision++
+		builder.AddEntry(fsm.NewEntry(fmt.Sprintf("app/%07d", number), v.Revision, v))
+	}
+	state, err := builder.State()
+	if err != nil {
+		b.Fatal(err)
+	}
+	return state
 }

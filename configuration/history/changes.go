@@ -25,27 +25,30 @@ type Write struct {
 }
 
 // CompleteFrom returns the moment from which on the state knows the whole tree at every revision. It is
-// zero if the state knows all of its past.
+// zero if the state knows all of its past. One revision has one time, so the order of the keys doesn't matter.
 func (in Scope) CompleteFrom(s *fsm.State, prefix string) fsm.Moment {
 	from := in.forgotten(s, prefix)
-	for e := range ScanEntries(s, prefix) {
+	for e := range searchEntries(s.SearchLostValues(prefix), prefix, func() uint64 { return from.Revision + 1 }) {
 		from = from.Later(in.knownFrom(s, e))
 	}
 	return from
 }
 
 // Changes yields the kept changes of a tree up to a revision, the newest first. Each has the writes of one
-// revision in order of key. It takes time for each key and each yielded write, but none for older ones.
+// revision in order of key. It reads a key only when the search can't rule it out for the next change.
 func (in Scope) Changes(s *fsm.State, prefix string, upTo uint64) iter.Seq[[]Write] {
 	return func(yield func([]Write) bool) {
 		var next cursors
-		for e := range ScanEntries(s, prefix) {
-			if v, _ := in.keptAt(s, e, upTo); v != nil {
-				next = append(next, cursor{e.Key, v.Revision})
+		unread := searchEntries(s.SearchWrites(prefix, upTo), prefix, next.newest)
+		for {
+			for e := range unread {
+				if v, _ := in.keptAt(s, e, upTo); v != nil {
+					next.add(cursor{e.Key, v.Revision})
+				}
 			}
-		}
-		heap.Init(&next)
-		for len(next) > 0 {
+			if len(next) == 0 {
+				return
+			}
 			var writes []Write
 			for revision := next[0].revision; len(next) > 0 && next[0].revision == revision; {
 				at := &next[0]
@@ -84,6 +87,20 @@ type cursor struct {
 
 // cursors is a heap with the newest value on top.
 type cursors []cursor
+
+// newest returns the revision on top, or 0 if there is none.
+func (c *cursors) newest() uint64 {
+	if len(*c) == 0 {
+		return 0
+	}
+	return (*c)[0].revision
+}
+
+// add is heap.Push without its allocation.
+func (c *cursors) add(one cursor) {
+	*c = append(*c, one)
+	heap.Fix(c, len(*c)-1)
+}
 
 func (c cursors) Len() int      { return len(c) }
 func (c cursors) Swap(i, j int) { c[i], c[j] = c[j], c[i] }

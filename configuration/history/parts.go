@@ -51,7 +51,10 @@ func idOf(text string) uint64 {
 
 // WholeChanges is like Changes, but joins the parts of a change that follow each other and have the same
 // author. The writes of the newest part come first.
-func (in Scope) WholeChanges(s *fsm.State, prefix string, upTo uint64) iter.Seq[[]Write] {
+//
+// It ends before the first change that wanted refuses, which gets a value of the newest part. So nobody has to
+// read all of an import only to learn that it belongs on the next page.
+func (in Scope) WholeChanges(s *fsm.State, prefix string, upTo uint64, wanted func(newest *fsm.Value) bool) iter.Seq[[]Write] {
 	return func(yield func([]Write) bool) {
 		var whole []Write
 		for part := range in.Changes(s, prefix, upTo) {
@@ -60,6 +63,9 @@ func (in Scope) WholeChanges(s *fsm.State, prefix string, upTo uint64) iter.Seq[
 					return
 				}
 				whole = nil
+			}
+			if whole == nil && !wanted(part[0].Value) {
+				return
 			}
 			whole = append(whole, part...)
 		}

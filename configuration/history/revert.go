@@ -66,10 +66,7 @@ type span struct {
 func findSpans(s *fsm.State, prefix string, revisions []uint64) (map[string]span, error) {
 	spans, others := map[string]span{}, map[string]uint64{}
 	missing := slices.Clone(revisions)
-	for writes := range Tree.WholeChanges(s, prefix, fsm.MaxNumber) {
-		if len(missing) == 0 {
-			break
-		}
+	for writes := range Tree.WholeChanges(s, prefix, fsm.MaxNumber, func(*fsm.Value) bool { return len(missing) > 0 }) {
 		before := len(missing)
 		missing = slices.DeleteFunc(missing, func(revision uint64) bool {
 			return slices.ContainsFunc(writes, func(w Write) bool { return w.Value.Revision == revision })

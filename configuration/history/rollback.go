@@ -34,7 +34,7 @@ const KeyRollbackReason = "rollback to v"
 // LastChange returns the revision of the newest change of a tree, or 0.
 func LastChange(s *fsm.State, prefix string) uint64 {
 	last := uint64(0)
-	for e := range Entries(s, prefix, "") {
+	for e := range searchEntries(s.SearchWrites(prefix, fsm.MaxNumber), prefix, func() uint64 { return last + 1 }) {
 		last = max(last, s.TreeChanged(e).Revision)
 	}
 	return last

@@ -27,6 +27,11 @@ func ScanEntries(s *fsm.State, prefix string) iter.Seq[*fsm.Entry] {
 	return withoutRecords(prefix, s.ScanEntries(prefix, ""))
 }
 
+// searchEntries is ScanEntries for a search under prefix, see KeySearch.Scan.
+func searchEntries(search *fsm.KeySearch, prefix string, floor func() uint64) iter.Seq[*fsm.Entry] {
+	return withoutRecords(prefix, search.Scan(floor))
+}
+
 // LiveEntry returns nil unless the key exists.
 func LiveEntry(s *fsm.State, key string) *fsm.Entry {
 	if e := s.Entry(key); e != nil && !e.Now.Deleted {

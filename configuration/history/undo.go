@@ -87,7 +87,7 @@ func SkipParts(s *fsm.State, prefix string, since, id uint64) uint64 {
 		return since
 	}
 	last := since
-	for e := range ScanEntries(s, prefix) {
+	for e := range searchEntries(s.SearchWrites(prefix, fsm.MaxNumber), prefix, func() uint64 { return since + 1 }) {
 		if changed := s.TreeChanged(e).Revision; changed > since {
 			if v, _ := s.TreeValueAt(e, changed); v == nil || !IsPartOf(v, id) {
 				return since

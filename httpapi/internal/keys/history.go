@@ -49,15 +49,17 @@ func (h *Handlers) ListChanges(w http.ResponseWriter, c *call.Call) error {
 		upTo = max(before, 1) - 1
 	}
 	list, keys := call.JsonList{Call: c}, 0
-	for writes := range scope.WholeChanges(state, prefix, upTo) {
-		first := writes[0].Value
-		if first.Revision <= after || first.WallMs < sinceMs {
-			break
+	isOnPage := func(newest *fsm.Value) bool {
+		if newest.Revision <= after || newest.WallMs < sinceMs {
+			return false
 		}
 		if list.Items == limit || keys >= maxHistoryKeys {
-			page.Next = first.Revision + 1
-			break
+			page.Next = newest.Revision + 1
+			return false
 		}
+		return true
+	}
+	for writes := range scope.WholeChanges(state, prefix, upTo, isOnPage) {
 		if err := list.Add(treeChange(writes, after, from.Revision)); err != nil {
 			return err
 		}

@@ -1,0 +1,121 @@
+package fsm
+
+import (
+	"container/heap"
+	"iter"
+	"strings"
+)
+
+// KeySearch reads the keys under a prefix by descending revision, so that its caller can stop early. Its
+// constructor says which revision of a key counts.
+//
+// The order is rough. The search only knows an upper bound for each node of the tree, and yields a whole leaf at
+// a time. Deleted keys are not in that tree, so they all come first.
+type KeySearch struct {
+	table       *keyTable
+	prefix      string
+	bound       func(*keyTotals) uint64 // 0 if the node can be skipped
+	readDeleted bool
+	pending     pendingNodes
+	reader      entryReader
+}
+
+// SearchWrites returns a search by the newest write of each key up to a revision.
+func (t *keyTable) SearchWrites(prefix string, upTo uint64) *KeySearch {
+	return t.search(prefix, func(all *keyTotals) uint64 {
+		if all.past.beginsAfter(upTo) {
+			return 0
+		}
+		return min(upTo, max(all.ordinary.Newest, all.leased.Newest))
+	})
+}
+
+// SearchLostValues returns a search by the revision from which on none of a key's values is missing. It may skip
+// the keys that have all their values.
+func (t *keyTable) SearchLostValues(prefix string) *KeySearch {
+	return t.search(prefix, func(all *keyTotals) uint64 { return all.past.truncated })
+}
+
+func (t *keyTable) search(prefix string, bound func(*keyTotals) uint64) *KeySearch {
+	s := &KeySearch{table: t, prefix: prefix, bound: bound, reader: entryReader{use: toScan}}
+	if root := t.entries.root; root != nil {
+		s.add(root)
+	}
+	return s
+}
+
+// Scan yields the remaining entries that may have a revision of at least floor. It calls floor again after each
+// leaf, so the caller may raise it. As with ScanEntries, each entry is only valid until the next.
+//
+// A later Scan continues with a lower floor, unless a loop was left early.
+func (s *KeySearch) Scan(floor func() uint64) iter.Seq[*Entry] {
+	return func(yield func(*Entry) bool) {
+		if !s.readDeleted {
+			s.readDeleted = true
+			for e := range withPrefix(s.table.deleted, s.prefix, "") {
+				if !yield(e) {
+					return
+				}
+			}
+		}
+		for len(s.pending) > 0 && s.pending[0].bound >= floor() {
+			n := heap.Pop(&s.pending).(pendingNode).node
+			if !n.isLeaf() {
+				s.addChildren(n)
+			} else if !s.scanLeaf(n, yield) {
+				return
+			}
+		}
+	}
+}
+
+func (s *KeySearch) scanLeaf(n *keyNode, yield func(*Entry) bool) bool {
+	first, _ := n.placeOf(s.prefix)
+	for _, item := range n.entries[first:] {
+		if !strings.HasPrefix(item.key, s.prefix) {
+			break
+		}
+		if !yield(s.reader.read(item.key, item.value)) {
+			return false
+		}
+	}
+	return true
+}
+
+// addChildren adds the children of n that may have keys under the prefix.
+func (s *KeySearch) addChildren(n *keyNode) {
+	children := n.children[n.childFor(s.prefix):]
+	s.add(children[0].value)
+	for _, child := range children[1:] {
+		if !strings.HasPrefix(child.key, s.prefix) {
+			break
+		}
+		s.add(child.value)
+	}
+}
+
+func (s *KeySearch) add(n *keyNode) {
+	if bound := s.bound(&n.totals); bound > 0 {
+		heap.Push(&s.pending, pendingNode{n, bound})
+	}
+}
+
+// pendingNode is a node that a search has not read yet.
+type pendingNode struct {
+	node  *keyNode
+	bound uint64
+}
+
+// pendingNodes is a heap with the highest bound on top.
+type pendingNodes []pendingNode
+
+func (p pendingNodes) Len() int           { return len(p) }
+func (p pendingNodes) Less(i, j int) bool { return p[i].bound > p[j].bound }
+func (p pendingNodes) Swap(i, j int)      { p[i], p[j] = p[j], p[i] }
+func (p *pendingNodes) Push(x any)        { *p = append(*p, x.(pendingNode)) }
+
+func (p *pendingNodes) Pop() any {
+	last := (*p)[len(*p)-1]
+	*p = (*p)[:len(*p)-1]
+	return last
+}
