@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync"
 	"syscall"
 	"unsafe"
 )
@@ -32,11 +33,9 @@ func (c *directConn) Read(b []byte) (int, error) {
 	if len(b) == 0 {
 		return c.Conn.Read(b)
 	}
-	var t transfer
-	err := c.raw.Read(func(fd uintptr) bool {
-		t.step(syscall.SYS_READ, fd, b)
-		return t.errno != syscall.EAGAIN
-	})
+	t := newTransfer(b)
+	defer t.recycle()
+	err := c.raw.Read(t.read)
 	if err = c.failure("read", err, t.errno); err == nil && t.bytes == 0 {
 		err = io.EOF
 	}
@@ -45,13 +44,9 @@ func (c *directConn) Read(b []byte) (int, error) {
 
 // Write implements net.Conn.
 func (c *directConn) Write(b []byte) (int, error) {
-	var t transfer
-	err := c.raw.Write(func(fd uintptr) bool {
-		for t.errno = 0; t.errno == 0 && t.bytes < len(b); {
-			t.step(syscall.SYS_WRITE, fd, b[t.bytes:])
-		}
-		return t.errno != syscall.EAGAIN
-	})
+	t := newTransfer(b)
+	defer t.recycle()
+	err := c.raw.Write(t.write)
 	return t.bytes, c.failure("write", err, t.errno)
 }
 
@@ -68,8 +63,43 @@ func (c *directConn) failure(op string, err error, errno syscall.Errno) error {
 
 // transfer is the progress of one Read or Write.
 type transfer struct {
-	bytes int
-	errno syscall.Errno // of the last step
+	buffer []byte
+	bytes  int
+	errno  syscall.Errno // of the last step
+
+	read, write func(fd uintptr) bool // tryRead and tryWrite
+}
+
+// transfers saves each Read and Write two allocations, and a request over HTTP/1.1 makes three of those calls.
+var transfers = sync.Pool{New: func() any {
+	t := new(transfer)
+	t.read, t.write = t.tryRead, t.tryWrite
+	return t
+}}
+
+func newTransfer(buffer []byte) *transfer {
+	t := transfers.Get().(*transfer)
+	t.buffer = buffer
+	return t
+}
+
+func (t *transfer) recycle() {
+	t.buffer, t.bytes, t.errno = nil, 0, 0
+	transfers.Put(t)
+}
+
+// tryRead returns false if it has to wait for input.
+func (t *transfer) tryRead(fd uintptr) bool {
+	t.step(syscall.SYS_READ, fd, t.buffer)
+	return t.errno != syscall.EAGAIN
+}
+
+// tryWrite returns false if it has to wait for space.
+func (t *transfer) tryWrite(fd uintptr) bool {
+	for t.errno = 0; t.errno == 0 && t.bytes < len(t.buffer); {
+		t.step(syscall.SYS_WRITE, fd, t.buffer[t.bytes:])
+	}
+	return t.errno != syscall.EAGAIN
 }
 
 func (t *transfer) step(call, fd uintptr, b []byte) {
