@@ -21,7 +21,7 @@ import (
 func (h *Handler) serveWithHeartbeat(w http.ResponseWriter, c *call.Call, e *endpoint, interval time.Duration) {
 	upload := &countedBody{ReadCloser: c.Body, left: c.ContentLength}
 	upload.complete.Store(c.ContentLength == 0)
-	c.Body = upload
+	c.ReplaceBody(upload)
 	slow := &heartbeatWriter{to: w, header: w.Header().Clone()}
 	var beating sync.WaitGroup
 	served := make(chan struct{})

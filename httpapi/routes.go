@@ -111,16 +111,18 @@ type routePath struct {
 	allow     string // their methods, for the header Allow
 }
 
+// noVariables saves mux a new map for each request. It stays empty, because no route has a pattern for mux to fill in.
+var noVariables = map[string]string{}
+
 // findEndpoint returns the endpoint that serves c, and tells c its route.
 func (h *Handler) findEndpoint(w http.ResponseWriter, c *call.Call) (*endpoint, error) {
-	var match mux.RouteMatch
+	match := mux.RouteMatch{Vars: noVariables}
 	if !h.routes.Match(c.Request, &match) {
 		return nil, problem.New(wire.CodeRouteNotFound)
 	}
 	path := h.paths[match.Route]
 	for i := range path.endpoints {
 		if e := &path.endpoints[i]; c.Method == e.method || c.Method == http.MethodHead && e.method == http.MethodGet {
-			c.Request = c.WithContext(c.Context()) // a copy, which handlers may change
 			c.Route, c.Traits, c.Accepted = path.route, e.traits, e.headers
 			return e, nil
 		}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"net/http"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -34,6 +35,8 @@ type Sender struct {
 	Writes     *WriteAuditor
 	gate       *admit.Gate
 	Proxies    *proxies
+
+	lastLeader atomic.Pointer[[]string] // see leaderHeader
 }
 
 // Node is the part of a node that answers tell about.
@@ -56,7 +59,7 @@ func (a *Sender) SetCommonHeaders(w http.ResponseWriter, method string) {
 	header[wire.HeaderNode] = a.nameHeader
 	a.Store.SetHeader(w)
 	if leader, ok := a.node.Leader(); ok {
-		header[wire.HeaderLeader] = []string{leader.HTTPAddress}
+		header[wire.HeaderLeader] = a.leaderHeader(leader.HTTPAddress)
 	}
 	header["Cache-Control"] = call.NoStore
 	header["Vary"] = call.VaryByCaller
@@ -66,6 +69,16 @@ func (a *Sender) SetCommonHeaders(w http.ResponseWriter, method string) {
 	if !call.Mutates(method) {
 		header["X-Content-Type-Options"] = call.NoSniff
 	}
+}
+
+// leaderHeader returns address as the value of a header, which all answers share until the leader changes.
+func (a *Sender) leaderHeader(address string) []string {
+	if last := a.lastLeader.Load(); last != nil && (*last)[0] == address {
+		return *last
+	}
+	value := []string{address}
+	a.lastLeader.Store(&value)
+	return value
 }
 
 // EndCall measures a call that its handler has answered. If the handler returned an error instead,

@@ -89,7 +89,11 @@ func (c *Call) ReadBody(w http.ResponseWriter, most int64) error {
 	if patience < RequestTimeout { // otherwise the server's own deadline comes first
 		http.NewResponseController(w).SetReadDeadline(time.Now().Add(patience))
 	}
-	err := c.readAll(http.MaxBytesReader(w, c.Body, most), most)
+	body := c.Body
+	if c.ContentLength < 0 { // readAll never reads beyond a known length
+		body = http.MaxBytesReader(w, body, most)
+	}
+	err := c.readAll(body, most)
 	if err == nil {
 		return nil
 	}
@@ -140,6 +144,12 @@ func withCapacity(body []byte, capacity int64) []byte {
 		runtime.Gosched()
 	}
 	return append(larger, body...)
+}
+
+// ReplaceBody lets c read its body from another source. It copies the request, which belongs to net/http.
+func (c *Call) ReplaceBody(body io.ReadCloser) {
+	c.Request = c.WithContext(c.Context())
+	c.Body = body
 }
 
 // ReleaseBody gives up the body and its memory.

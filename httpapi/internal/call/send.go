@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -46,6 +47,13 @@ func SendJSON(w http.ResponseWriter, contentType []string, status int, body any)
 
 // AppendJSON appends body and a newline.
 func AppendJSON(to []byte, body any) []byte {
+	if written, ok := body.(*wire.Written); ok {
+		return appendWritten(to, written)
+	}
+	return appendEncoded(to, body)
+}
+
+func appendEncoded(to []byte, body any) []byte {
 	buffer := bytes.NewBuffer(to)
 	encoder := json.NewEncoder(buffer)
 	encoder.SetEscapeHTML(false) // people read keys and values in a terminal, and browsers get nosniff
@@ -156,10 +164,14 @@ var (
 // in package wire are spelled that way already.
 var HeaderETag = http.CanonicalHeaderKey(wire.HeaderETag)
 
+// usualDigits is enough for all numbers in the headers of a usual answer.
+const usualDigits = 48
+
 // headerValues stores the header values of one answer in a single allocation.
 type headerValues struct {
 	values [12]string
 	used   int
+	digits strings.Builder // of all numbers. It only grows, so the values can point into it
 }
 
 // Set sets a header. The name must be spelled the way net/http spells it.
@@ -173,6 +185,12 @@ func (v *headerValues) Set(header http.Header, name, value string) {
 	v.used++
 }
 
+// SetNumber is Set for a number.
 func (v *headerValues) SetNumber(header http.Header, name string, value uint64) {
-	v.Set(header, name, strconv.FormatUint(value, 10))
+	start := v.digits.Len()
+	if start == 0 {
+		v.digits.Grow(usualDigits)
+	}
+	v.digits.Write(strconv.AppendUint(make([]byte, 0, 20), value, 10))
+	v.Set(header, name, v.digits.String()[start:])
 }

@@ -51,7 +51,7 @@ func (h *Handlers) ServeBatch(w http.ResponseWriter, c *call.Call) error {
 		if err := c.ReadBody(w, h.WholeBatch); err != nil {
 			return err
 		}
-		c.Body = io.NopCloser(bytes.NewReader(c.Data))
+		c.ReplaceBody(io.NopCloser(bytes.NewReader(c.Data)))
 	}
 	// Without this, HTTP/1.1 does not answer before it has read the body. With it, the unread rest of a
 	// body would be taken for the next request.

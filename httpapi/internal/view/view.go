@@ -43,10 +43,10 @@ func Facts(d *fsm.Decision) wire.Facts {
 		f.Applied = &wire.AppliedAt{Revision: d.Applied.Revision, Version: d.Applied.Version, Token: d.Applied.Token}
 	}
 	if d.Code == fsm.RevisionMismatch {
-		f.Current = &d.Current
+		f.Current = new(d.Current)
 	}
 	if d.Op == fsm.KindTxn && d.Outcome == fsm.OutcomeRefused && d.Key != "" && !strings.HasSuffix(d.Key, "/") {
-		f.FailedOp = &d.FailedOp
+		f.FailedOp = new(d.FailedOp)
 	}
 	return f
 }
@@ -99,7 +99,7 @@ func Fate(d *fsm.Decision, state *fsm.State, who fsm.Who, read wire.Read) *wire.
 		fate.State, fate.Code = wire.RequestRefused, wire.Code(d.Code)
 		// The keys of a transaction don't have to be under its resource.
 		if d.Key == d.Resource || state.Allows(who, fsm.RightRead, d.Key) {
-			fate.Key, fate.Current = d.Key, &d.Current
+			fate.Key, fate.Current = d.Key, new(d.Current)
 		}
 	}
 	return fate
