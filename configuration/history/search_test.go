@@ -18,7 +18,7 @@ func TestSearchAgreesWithScan(t *testing.T) {
 	defer packing.From(packing.From(1))
 	for seed := range uint64(3) {
 		w := newRandomWriter(t, seed)
-		for step := range 1_601 {
+		for step := range 1_201 {
 			w.write()
 			if step%400 != 0 {
 				continue
@@ -29,6 +29,7 @@ func TestSearchAgreesWithScan(t *testing.T) {
 				prefix := keyNumber(w.random.IntN(randomKeys))[:length]
 				checkAgainstScan(t, s, prefix, w.random.Uint64N(s.Revision()+2))
 			}
+			checkAgainstScan(t, s, "app/", w.random.Uint64N(s.Revision()/2))
 		}
 	}
 }
@@ -112,6 +113,9 @@ func newRandomWriter(t *testing.T, seed uint64) *randomWriter {
 	settings.History = 1 + 2*int64(seed)
 	w.apply(&fsm.Configure{Settings: settings})
 	w.apply(&fsm.SetPolicy{Prefix: "app/1/", RetentionMs: fsm.DeletedKeptMs / 4})
+	for range 300 { // so some keys have lost values before their neighbours exist
+		w.write()
+	}
 	for n := 0; n < randomKeys; n += 10 {
 		w.putRange(n, 10)
 	}
