@@ -14,7 +14,7 @@ import (
 type KeySearch struct {
 	table       *keyTable
 	prefix      string
-	bound       func(*keyTotals) uint64 // 0 if the node can be skipped
+	bound       func(*keyNode) uint64 // 0 if the node can be skipped
 	readDeleted bool
 	pending     pendingNodes
 	reader      entryReader
@@ -22,21 +22,44 @@ type KeySearch struct {
 
 // SearchWrites returns a search by the newest write of each key up to a revision.
 func (t *keyTable) SearchWrites(prefix string, upTo uint64) *KeySearch {
-	return t.search(prefix, func(all *keyTotals) uint64 {
-		if all.past.beginsAfter(upTo) {
+	reader := entryReader{use: toScan}
+	return t.search(prefix, func(n *keyNode) uint64 {
+		switch newest := max(n.totals.ordinary.Newest, n.totals.leased.Newest); {
+		case newest <= upTo:
+			return newest
+		case n.totals.past.beginsAfter(upTo):
 			return 0
+		case !n.isLeaf():
+			return upTo
 		}
-		return min(upTo, max(all.ordinary.Newest, all.leased.Newest))
+		// Any number of leaves may have writes on both sides of upTo. Without an exact bound, the caller would
+		// get all their keys before its first change.
+		var bound uint64
+		for _, item := range n.entries {
+			bound = max(bound, newestUpTo(reader.read(item.key, item.value), upTo))
+		}
+		return bound
 	})
+}
+
+// newestUpTo returns a bound for the newest write of a key up to a revision, or 0 if there is none.
+func newestUpTo(e *Entry, revision uint64) uint64 {
+	if v, kept := e.At(revision); kept {
+		return v.Revision
+	}
+	if e.past().beginsAfter(revision) {
+		return 0
+	}
+	return revision // it may have retained values
 }
 
 // SearchLostValues returns a search by the revision from which on none of a key's values is missing. It may skip
 // the keys that have all their values.
 func (t *keyTable) SearchLostValues(prefix string) *KeySearch {
-	return t.search(prefix, func(all *keyTotals) uint64 { return all.past.truncated })
+	return t.search(prefix, func(n *keyNode) uint64 { return n.totals.past.truncated })
 }
 
-func (t *keyTable) search(prefix string, bound func(*keyTotals) uint64) *KeySearch {
+func (t *keyTable) search(prefix string, bound func(*keyNode) uint64) *KeySearch {
 	s := &KeySearch{table: t, prefix: prefix, bound: bound, reader: entryReader{use: toScan}}
 	if root := t.entries.root; root != nil {
 		s.add(root)
@@ -95,7 +118,7 @@ func (s *KeySearch) addChildren(n *keyNode) {
 }
 
 func (s *KeySearch) add(n *keyNode) {
-	if bound := s.bound(&n.totals); bound > 0 {
+	if bound := s.bound(n); bound > 0 {
 		heap.Push(&s.pending, pendingNode{n, bound})
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi"
 	"github.com/fencekv/fencekv/internal/state/packing"
+	"github.com/fencekv/fencekv/internal/sys/platform"
 )
 
 // BenchmarkTreeHistory measures the handler and the state machine, without Raft and a network. The tree has
@@ -88,12 +89,14 @@ func BenchmarkHistoryPage(b *testing.B) {
 					{"middle", fmt.Sprint("&before=", keys/2)},
 				} {
 					b.Run(page.name, func(b *testing.B) {
+						before := platform.CPUTime()
 						for b.Loop() {
 							r, w := httptest.NewRequest("GET", "http://localhost/v1/history?prefix=app/&limit=20"+page.query, nil), httptest.NewRecorder()
 							if handler.ServeHTTP(w, r); w.Code != 200 {
 								b.Fatalf("%d: %s", w.Code, w.Body)
 							}
 						}
+						b.ReportMetric(float64(platform.CPUTime()-before)/float64(b.N), "cpu-ns/op")
 					})
 				}
 			})
