@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"container/heap"
 	"iter"
 	"strings"
 )
@@ -16,7 +15,8 @@ type KeySearch struct {
 	prefix      string
 	bound       func(*keyNode) uint64 // 0 if the node can be skipped
 	readDeleted bool
-	pending     pendingNodes
+	pending     sortedSet[pendingNode] // the highest bound first
+	added       int
 	reader      entryReader
 }
 
@@ -60,7 +60,7 @@ func (t *keyTable) SearchLostValues(prefix string) *KeySearch {
 }
 
 func (t *keyTable) search(prefix string, bound func(*keyNode) uint64) *KeySearch {
-	s := &KeySearch{table: t, prefix: prefix, bound: bound, reader: entryReader{use: toScan}}
+	s := &KeySearch{table: t, prefix: prefix, bound: bound, pending: newSortedSet(pendingNode.isBefore), reader: entryReader{use: toScan}}
 	if root := t.entries.root; root != nil {
 		s.add(root)
 	}
@@ -81,11 +81,15 @@ func (s *KeySearch) Scan(floor func() uint64) iter.Seq[*Entry] {
 				}
 			}
 		}
-		for len(s.pending) > 0 && s.pending[0].bound >= floor() {
-			n := heap.Pop(&s.pending).(pendingNode).node
-			if !n.isLeaf() {
-				s.addChildren(n)
-			} else if !s.scanLeaf(n, yield) {
+		for {
+			next, found := s.pending.Min()
+			if !found || next.bound < floor() {
+				return
+			}
+			s.pending.PopMin()
+			if !next.node.isLeaf() {
+				s.addChildren(next.node)
+			} else if !s.scanLeaf(next.node, yield) {
 				return
 			}
 		}
@@ -119,26 +123,21 @@ func (s *KeySearch) addChildren(n *keyNode) {
 
 func (s *KeySearch) add(n *keyNode) {
 	if bound := s.bound(n); bound > 0 {
-		heap.Push(&s.pending, pendingNode{n, bound})
+		s.added++
+		s.pending.Set(pendingNode{n, bound, s.added})
 	}
 }
 
 // pendingNode is a node that a search has not read yet.
 type pendingNode struct {
-	node  *keyNode
-	bound uint64
+	node   *keyNode
+	bound  uint64
+	number int // tells nodes with the same bound apart
 }
 
-// pendingNodes is a heap with the highest bound on top.
-type pendingNodes []pendingNode
-
-func (p pendingNodes) Len() int           { return len(p) }
-func (p pendingNodes) Less(i, j int) bool { return p[i].bound > p[j].bound }
-func (p pendingNodes) Swap(i, j int)      { p[i], p[j] = p[j], p[i] }
-func (p *pendingNodes) Push(x any)        { *p = append(*p, x.(pendingNode)) }
-
-func (p *pendingNodes) Pop() any {
-	last := (*p)[len(*p)-1]
-	*p = (*p)[:len(*p)-1]
-	return last
+func (p pendingNode) isBefore(other pendingNode) bool {
+	if p.bound != other.bound {
+		return p.bound > other.bound
+	}
+	return p.number < other.number
 }
