@@ -9,28 +9,39 @@ from typing import Any
 
 # A final status, and lines of plain ASCII, all well within the limits of http.client.
 _SIMPLE_HEAD = re.compile(
-    rb"HTTP/1\.1 ([2-5][0-9][0-9]) ([ -~]{0,100})\r\n"
-    rb"((?:[-0-9A-Za-z]{1,100}: [!-~][ -~]{0,1000}\r\n){1,50})\r\n"
+    rb"HTTP/1\.1 ([2-5][0-9][0-9]) ([ -~]{0,100}+)"
+    rb"(\r\n(?:[-0-9A-Za-z]{1,100}+: [!-~][ -~]{0,1000}+\r\n){1,50}+)\r\n"
 )
 _WITHOUT_BODY = (204, 304)  # whatever Content-Length says
 
 
 class Headers(HTTPMessage):
-    """Headers with an index by name. They are only for reading."""
+    """Headers that stay text, because a call needs few of them. They are only for reading."""
 
-    def __init__(self, lines: list[str]) -> None:
-        super().__init__()
-        self._first: dict[str, str] = {}
-        for line in lines:
-            name, _, value = line.partition(": ")
-            self.set_raw(name, value)
-            self._first.setdefault(name.lower(), value)
+    def __init__(self, text: str) -> None:
+        """The text has a line break before and after each header."""
+        self._text = text
+        self._lowered = text.lower()
 
     def get(self, name: str, failobj: Any = None) -> Any:
-        return self._first.get(name.lower(), failobj)
+        start = self._lowered.find(f"\n{name.lower()}: ")
+        if start < 0:
+            return failobj
+        return self._text[start + len(name) + 3 : self._text.find("\r", start)]
+
+    __getitem__ = get
 
     def __contains__(self, name: str) -> bool:
-        return name.lower() in self._first
+        return f"\n{name.lower()}: " in self._lowered
+
+    def __getattr__(self, name: str) -> Any:
+        """Build the whole message when an inherited method needs it, as for VCR.py's records."""
+        # A copy has no text at first, and a message that is built has a policy.
+        if "_text" in vars(self) and "policy" not in vars(self):
+            super().__init__()
+            for line in self._text.splitlines()[1:]:
+                self.set_raw(*line.split(": ", 1))
+        return super().__getattribute__(name)
 
 
 class Response(HTTPResponse):
@@ -46,7 +57,7 @@ class Response(HTTPResponse):
         if not head:
             return False
         status = int(head[1])
-        headers = Headers(head[3].decode().splitlines())
+        headers = Headers(head[3].decode())
         length = headers.get("Content-Length", "")
         if status in _WITHOUT_BODY or not length.isdecimal() or "Transfer-Encoding" in headers:
             return False
