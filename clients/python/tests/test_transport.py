@@ -1,5 +1,6 @@
 """If these fail, the client misreads a response, damages a request, or hides it from tracers."""
 
+import copy
 import http.client
 import io
 import random
@@ -10,6 +11,7 @@ from typing import Any
 from unittest import mock
 
 from fencekv import _clock
+from fencekv._cancel import Cancelled, Scope
 from fencekv._files import Lane
 from fencekv._response import Headers, Response
 from fencekv._transport import Connection, Endpoint
@@ -92,6 +94,14 @@ class Responses(unittest.TestCase):
             simple += isinstance(ours.headers, Headers)
         self.assertGreater(min(simple, SEEDS - simple), SEEDS / 5, "one parser is hardly tested")
 
+    def test_headers_can_be_copied(self) -> None:
+        """Tools that record responses do that, before or after they list the headers."""
+        headers = Headers("\r\nVia: a: b\r\nEtag: 7\r\n")
+        for _ in range(2):
+            self.assertEqual(copy.deepcopy(headers).items(), [("Via", "a: b"), ("Etag", "7")])
+            self.assertFalse(hasattr(headers, "absent"))
+            self.assertEqual(len(headers), 2)
+
 
 class Requests(unittest.TestCase):
     def setUp(self) -> None:
@@ -153,6 +163,16 @@ class Requests(unittest.TestCase):
             connection.interrupt()
             far.settimeout(PATIENCE)
             self.assertEqual(far.recv(1), b"")
+
+    def test_cancelled_call_sends_nothing(self) -> None:
+        def call() -> None:
+            scope.cancel()
+            self.connection.send("PUT", "/", {}, b"value")
+
+        scope = Scope()
+        self.assertRaises(Cancelled, scope.run, call)
+        self.connection.close()
+        self.assertEqual(self.far.recv(1000), b"")
 
     def test_header_of_two_lines_is_refused(self) -> None:
         with self.assertRaises(ValueError):

@@ -6,6 +6,7 @@ import re
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import cached_property
 from http.client import HTTPMessage
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
@@ -45,7 +46,7 @@ class Kind(enum.Enum):
     # Begins to follow. It is patient, but no brake delays a program's start.
     FIRST_READ = enum.auto()
 
-    @property
+    @cached_property
     def is_patient(self) -> bool:
         return self in (Kind.PATIENT, Kind.FIRST_READ)
 
@@ -70,7 +71,7 @@ class Copy:
     overtaken: bool = False  # a newer connection has worked while this copy was overdue
 
 
-@dataclass
+@dataclass(slots=True)
 class Call:
     """A call of the HTTP API. Parameters, headers and fields that are None are left out."""
 

@@ -23,6 +23,7 @@ _MAX_BASE_AGE = 5  # the store keeps its records of requests for at least 15 s
 _MAX_BRIEF_TIMEOUT = 10  # later tries would find no record
 _BACKOFF_POLL = 0.1
 _BRIEF = "fe9ceb41ef"
+_UNTRIED = State()
 
 
 class Caller:
@@ -50,13 +51,15 @@ class Caller:
         """Make one try, or raise Failure. A harmless call may even reach another cluster."""
         call = replace(call, kind=copy.kind, copy=copy)
         if not harmless:
-            self._probe(call, copy.endpoint, State(), math.inf)
+            self._probe(call, copy.endpoint, _UNTRIED, math.inf)
         return self.nodes.send(call, copy.endpoint, _clock.now() + self.try_timeout)
 
     def await_backoff(self, call: Call, endpoint: Endpoint, deadline: float) -> None:
         """Return when a try may go to endpoint. Raise Skipped if the call should go on instead."""
+        if call.kind is not Kind.PATIENT:
+            return
         brake = self.nodes.traffic.backoff
-        while call.kind is Kind.PATIENT and (last := brake.silent.get(endpoint)):
+        while last := brake.silent.get(endpoint):
             endpoints = self.nodes.endpoints
             if brake.admit(endpoint, endpoints):
                 return
@@ -68,8 +71,9 @@ class Caller:
         return parse_fate(self.run(Call("POST", "/v1/seal/" + scope, request=request)))
 
     def _repeat(self, call: Call, deadline: float, first: Endpoint | None = None) -> Answer:
-        state = State(in_doubt=call.request is not None and call.request.sent)
-        pid, acquires = os.getpid(), call.path.startswith("/v1/acquire/")
+        state = State(in_doubt=call.request.sent) if call.request else _UNTRIED
+        acquires = call.path.startswith("/v1/acquire/")
+        pid = os.getpid() if acquires else None
         if call.method != "GET" and call.request is None:
             if acquires:
                 self._recent_revision(deadline)  # waits for a node, and resolves its name
@@ -90,10 +94,10 @@ class Caller:
                 self.await_backoff(call, endpoint, deadline)
                 self._probe(call, endpoint, state, cutoff)
                 limit = self.try_timeout
-                if call.wait():
-                    limit = min(limit + call.wait(), _MAX_PART)
+                if wait := call.wait():
+                    limit = min(limit + wait, _MAX_PART)
                 answer = self.nodes.send(call, endpoint, min(_clock.now() + limit, cutoff))
-                if not call.wait() or answer.headers["Fence-Outcome"] != "unknown":
+                if not wait or answer.headers["Fence-Outcome"] != "unknown":
                     return answer
                 state = State(state.new_id, state.in_doubt, queued=True)
                 continue
@@ -135,9 +139,10 @@ class Caller:
         A write must not go to another cluster, nor be put in doubt by a server that is no node.
         And an endpoint that hangs must leave time for the next one.
         """
-        nodes, now, limit = self.nodes, _clock.now(), self.try_timeout
+        nodes = self.nodes
         if endpoint in nodes.store.confirmed or not nodes.may_have_several():
             return
+        now, limit = _clock.now(), self.try_timeout
         if len(set(nodes.endpoints) - set(state.tried)) > 1 or len(nodes.endpoints) == 1:
             limit = min(limit, max((deadline - now) / 2, _MIN_CONTACT))
         if limit < self.try_timeout or (call.method != "GET" and nodes.store.id):

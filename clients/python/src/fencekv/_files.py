@@ -27,6 +27,8 @@ class Lane(enum.Enum):
     CALL = 16
     WAIT = 32  # for a lock or an event. The holder must still be able to write and release
 
+    __hash__ = object.__hash__  # each call needs it twice, and Enum's is written in Python
+
 
 _full_until: dict[Lane, float] = {}  # so that hundreds of waiting threads don't all count
 

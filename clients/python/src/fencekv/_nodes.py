@@ -50,6 +50,7 @@ class Nodes:
         login: Login | None = None,
     ) -> None:
         self._listed = endpoints
+        self._listed_by_url = {each.url: each for each in endpoints}
         self.store = OwnStore()
         self.current = endpoints[0]  # gets the next try, and follows the leader
         self.home = endpoints[0]  # serves watches, stale reads and patient calls, until it fails
@@ -167,8 +168,8 @@ class Nodes:
     ) -> tuple[Connection, HTTPResponse]:
         secret = call.login_token or self._secret_for(call, endpoint, deadline)
         connection, response = self._exchange(call, secret, endpoint, deadline)
+        named, status = response.headers.get("Fence-Store", ""), response.status
         if "Fencekv-Node" in response.headers:
-            named, status = response.headers.get("Fence-Store", ""), response.status
             if not self.store.accepts(endpoint, named, lambda: self.endpoints):
                 connection.close()
                 why = "the node belongs to another cluster than the one that this client uses"
@@ -178,13 +179,13 @@ class Nodes:
                 received = status < 300 or status == 504 or unknown or passed_proxy(response)
                 raise Failure(endpoint, why, retry=True, received=received)
             if status // 100 == 2 or (status == 304 and call.headers.get("If-None-Match")):
-                self._learn(endpoint, response)
+                self._learn(endpoint, response, named)
                 return connection, response
         body = self._read(connection, response)
         failure = explain(call, endpoint, response, body, knows_store=bool(self.store.id))
         if failure.code and not failure.lasting:
-            self._learn(endpoint, response)
-        if response.status == 401 and not call.login_token:
+            self._learn(endpoint, response, named)
+        if status == 401 and not call.login_token:
             doubt = failure.received  # a proxy may have sent a first copy with a valid credential
             try:
                 self._credential.reload()
@@ -244,8 +245,10 @@ class Nodes:
     def _note_response(self, call: Call, connection: Connection, response: HTTPResponse) -> None:
         if "Fencekv-Node" not in response.headers:  # a proxy's own response proves nothing
             return
-        endpoint, backoff = connection.endpoint, self.traffic.backoff
-        self.pool.way(endpoint).note_response(connection, call.copy)
+        endpoint = connection.endpoint
+        way = self.pool.way(endpoint, connection.pid)
+        way.note_response(connection, call.copy)
+        backoff = way.traffic.backoff
         backoff.note_response(endpoint, Sign.of(call.path, response.status))
         if self.home in backoff.silent and endpoint not in backoff.silent:
             self.home = endpoint
@@ -314,19 +317,23 @@ class Nodes:
         self.pool.put_back(connection)
         return bytes(body)
 
-    def _learn(self, endpoint: Endpoint, response: HTTPResponse) -> None:
+    def _learn(self, endpoint: Endpoint, response: HTTPResponse, named: str) -> None:
+        """Note the revision and the leader. named is the store that the response names, if any."""
         revision = response.headers.get("Fence-Revision", "")
-        if revision.isdecimal() and response.headers["Idempotency-Replayed"] != "true":
-            seen, store_id = self.seen, response.headers.get("Fence-Store", self.latest_store())
+        if revision.isdecimal() and response.headers.get("Idempotency-Replayed") != "true":
+            seen, store_id = self.seen, named or self.latest_store()
             if not seen or store_id != seen.store_id or int(revision) >= seen.revision:
                 self.seen = Seen(int(revision), store_id, Moment.now())
         if response.status >= 500 or response.status == 429:
             return  # this node may be wrong about the leader, too
-        self.store.learn(endpoint, response.headers.get("Fence-Store", ""))
+        self.store.learn(endpoint, named)
         self._avoid_until.pop(endpoint, None)
-        leader = response.headers["Fencekv-Leader"]
+        leader = response.headers.get("Fencekv-Leader", "")
+        if leader == endpoint.url:
+            self.current = endpoint
         # An answer can name any address, so secrets and data go only to the listed ones.
-        for listed in [endpoint] if leader == endpoint.url else self.endpoints:
-            if listed.url == leader and time.monotonic() > self._avoid_until.get(listed, -math.inf):
-                self.current = listed
-                return
+        elif listed := self._listed_by_url.get(leader):
+            for each in self._addresses_of(listed):
+                if time.monotonic() > self._avoid_until.get(each, -math.inf):
+                    self.current = each
+                    return

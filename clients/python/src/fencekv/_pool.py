@@ -39,8 +39,9 @@ class Pool:
     def traffic(self) -> Traffic:
         return self._traffic.get(os.getpid()) or self._traffic.setdefault(os.getpid(), Traffic())
 
-    def way(self, endpoint: Endpoint) -> Way:
-        key = os.getpid(), endpoint
+    def way(self, endpoint: Endpoint, pid: int = 0) -> Way:
+        """Return the way of a process, by default this one. A known pid saves a system call."""
+        key = pid or os.getpid(), endpoint
         return self._ways.get(key) or self._ways.setdefault(key, Way(self.traffic))
 
     def connect(
@@ -66,7 +67,7 @@ class Pool:
             _cancel.sleep(pause)
 
     def put_back(self, connection: Connection) -> None:
-        self.way(connection.endpoint).put_back(connection)
+        self.way(connection.endpoint, connection.pid).put_back(connection)
         if connection.group == "patient":
             for way in self._ways.copy().values():
                 way.close_surplus()

@@ -30,8 +30,9 @@ class OwnStore:
                 return False
             self.move_to(named)
         if named == self.id:
-            missing, self._missing = self._missing.copy(), {}
-            self._served.difference_update([e for e, other in missing.items() if other])
+            if self._missing:
+                missing, self._missing = self._missing.copy(), {}
+                self._served.difference_update([e for e, other in missing.items() if other])
             self.confirmed.add(endpoint)
             self._served.add(endpoint)
         return True

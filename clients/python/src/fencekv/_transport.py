@@ -94,10 +94,13 @@ class _TimedSocket(io.RawIOBase):
     def flush_request(self) -> None:
         rest = memoryview(self._unsent)
         self._unsent = b""
-        # A node can refuse a large body and hang up before all of it is sent. Read its answer.
-        with suppress(ConnectionError, ssl.SSLError):
+        try:
+            if not self._blocks:  # most requests fit into the system's buffer, and need no timeout
+                rest = rest[self._send_at_once(rest) :]
             while rest:
                 rest = rest[self._finish(partial(self._send, rest)) :]
+        except ConnectionError, ssl.SSLError:
+            pass  # a node can refuse a large body and hang up early, so read its answer
 
     def makefile(self, mode: str) -> io.BufferedReader:
         return io.BufferedReader(self)
@@ -123,13 +126,14 @@ class _TimedSocket(io.RawIOBase):
         """Repeat an attempt until it succeeds, the deadline passes or the call is cancelled."""
         return _cancel.run_breaking(self._sock, lambda: _clock.wait(self.deadline, attempt))
 
+    def _send_at_once(self, data: memoryview) -> int:
+        _cancel.check()
+        try:
+            return self._sock.send(data)
+        except _WOULD_BLOCK:
+            return 0
+
     def _send(self, data: memoryview, seconds: float) -> int:
-        if not self._blocks:  # most requests fit into the system's buffer, and need no timeout
-            try:
-                if sent := self._sock.send(data):
-                    return sent
-            except _WOULD_BLOCK:
-                pass
         self._block_for(seconds)
         return self._sock.send(data)
 
@@ -159,7 +163,7 @@ class Connection:
         self.dialed_at = dialed_at
         self.idle_since = time.monotonic()
         self._tls = tls
-        self._pid = os.getpid()
+        self.pid = os.getpid()
         self._used = time.monotonic()
         self._timed = _TimedSocket(sock)
         self._http = http.client.HTTPConnection(endpoint.host, endpoint.port)
@@ -183,7 +187,7 @@ class Connection:
         return self._http.getresponse()
 
     def is_reusable(self, tls: ssl.SSLContext | None) -> bool:
-        if self._pid != os.getpid():  # after a fork, the connection is the parent's
+        if self.pid != os.getpid():  # after a fork, the connection is the parent's
             return False
         if self._http.sock is None or self._tls is not tls:
             return False
@@ -191,7 +195,7 @@ class Connection:
 
     def interrupt(self) -> None:
         """Break the connection, and so wake the thread that uses it."""
-        if self._pid == os.getpid():
+        if self.pid == os.getpid():
             with suppress(OSError):
                 _cancel.shut_down(self._sock)
 

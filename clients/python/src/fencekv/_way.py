@@ -54,7 +54,7 @@ class Way:
 
     def __init__(self, traffic: Traffic) -> None:
         self.copies: set[Copy] = set()  # that are under way
-        self._traffic = traffic
+        self.traffic = traffic
         self._idle: dict[Group, deque[Connection]] = {}  # the oldest first
         self._handshakes: dict[ssl.SSLSocket, float] = {}  # that tries have left, with their dials
         self._responded_at = -math.inf
@@ -113,7 +113,9 @@ class Way:
     def put_back(self, connection: Connection) -> None:
         connection.set_deadline(0)
         connection.idle_since = time.monotonic()
-        self._idle.setdefault(connection.group, deque(maxlen=_MAX_IDLE)).append(connection)
+        if (idle := self._idle.get(connection.group)) is None:
+            idle = self._idle.setdefault(connection.group, deque(maxlen=_MAX_IDLE))
+        idle.append(connection)
 
     def note_response(self, connection: Connection, copy: Copy | None) -> None:
         """Note any response of a node. A prompt one on a new connection retires the silent ones."""
@@ -199,9 +201,9 @@ class Way:
         )
 
     def _budget_for(self, kind: Kind) -> Budget:
-        if kind is Kind.URGENT and self.is_lossy() and self._traffic.allowance.has_token():
-            return self._traffic.allowance
-        return self._traffic.budget
+        if kind is Kind.URGENT and self.is_lossy() and self.traffic.allowance.has_token():
+            return self.traffic.allowance
+        return self.traffic.budget
 
     def _may_replace(self, kind: Kind) -> bool:
         return self._budget_for(kind).has_token() and not self._awaits_replacement(kind)
