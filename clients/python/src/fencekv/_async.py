@@ -21,7 +21,7 @@ from ._errors import Error
 from ._fork import check_interpreter
 from ._health import DEFAULT_WITHIN
 from ._health_function import check_arguments, on_running_loop
-from ._jobs import Block, Job, in_new_thread
+from ._jobs import Block, Job, in_pool
 from ._lease import Lease
 from ._read_ahead import ReadAhead
 from ._register import Registration
@@ -45,12 +45,11 @@ class _Calls:
         if (pid := os.getpid()) not in self._pools:
             self._pools[pid] = ThreadPoolExecutor(_MAX_CALLS, "fencekv")
         scope = Scope()
-        job = Job[Any]().start(partial(scope.run, function), self._pools[pid].submit)
         try:
-            result: _T = await job.result()
-            return result
-        finally:
+            return await in_pool(self._pools[pid], partial(scope.run, function))
+        except BaseException:
             scope.cancel()
+            raise
 
 
 def _awaitable(
@@ -87,7 +86,7 @@ async def _iterate(endless: Generator[_T, None, None]) -> AsyncGenerator[_T, Non
     scope = Scope()
     try:
         while True:
-            job = Job[Any]().start(partial(scope.run, endless.__next__), in_new_thread)
+            job = Job[Any]().start(partial(scope.run, endless.__next__))
             yield await job.result()
     finally:
         scope.cancel()
@@ -125,7 +124,7 @@ async def _consume(
         with suppress(GeneratorExit):
             while True:
                 reader = asyncio.current_task()
-                job = Job[Any]().start(partial(scope.run, trees.__next__), in_new_thread)
+                job = Job[Any]().start(partial(scope.run, trees.__next__))
                 yield await job.result()
         orderly = _has_left_orderly(reader)
     except asyncio.CancelledError:
@@ -134,7 +133,7 @@ async def _consume(
         raise
     finally:
         scope.cancel()
-        await Job[None]().start(close, in_new_thread).linger()
+        await Job[None]().start(close).linger()
 
 
 def _in_running_loop(function: Callable[[_T], object]) -> Callable[[_T], object]:
@@ -198,7 +197,7 @@ class AsyncLease:
 
     async def release(self) -> None:
         """Give the lock back before the block ends, like Lease.release."""
-        await Job[None]().start(self._blocking.release, in_new_thread).finish()
+        await Job[None]().start(self._blocking.release).finish()
 
     def __repr__(self) -> str:
         return repr(self._blocking)
@@ -221,7 +220,7 @@ class AsyncLock:
         if self._holding:
             raise RuntimeError("this lock was used before\nCall lock for each async with.")
         scope, grant = Scope(), Job[Lease]()
-        self._holding = Job[None]().start(partial(self._hold, scope, grant), in_new_thread)
+        self._holding = Job[None]().start(partial(self._hold, scope, grant))
         try:
             lease = await grant.result()
             self._block = Block()
@@ -265,7 +264,7 @@ class AsyncRegistration:
 
     async def close(self) -> None:
         """Remove the key, like Registration.close. A cancellation doesn't prevent that."""
-        await Job[None]().start(self._blocking.close, in_new_thread).finish()
+        await Job[None]().start(self._blocking.close).finish()
 
     async def __aenter__(self) -> AsyncRegistration:
         return self

@@ -13,7 +13,7 @@ from ._cancel import Cancelled, Scope
 from ._config import Config
 from ._health_function import on_running_loop
 from ._hedge import TICK
-from ._jobs import Block, Job, in_new_thread
+from ._jobs import Block, Job
 
 _T = TypeVar("_T")
 
@@ -63,7 +63,7 @@ class AsyncConfig(Generic[_T]):
             _exit.Sigterm.observe()  # the config starts in a thread, which can't do that
         scope, started = Scope(), Job[None]()
         follow = partial(self._follow, scope, started.future)
-        self._following = Job[None]().start(follow, in_new_thread)
+        self._following = Job[None]().start(follow)
         try:
             await started.result()
         except BaseException as error:

@@ -26,30 +26,43 @@ class Scope:
     """Runs one call, which any thread can cancel."""
 
     def __init__(self) -> None:
-        self._cancelled = threading.Event()
+        self._cancelled = False
+        self._wake: threading.Event | None = None  # ends a sleep. Most calls never need one
         self._mutex = threading.Lock()
         self._socket: socket.socket | None = None  # that the call uses now; guarded by _mutex
         self._pid = os.getpid()
 
     def run(self, function: Callable[[], _T]) -> _T:
-        with _within(self):
+        key = _thread_key()
+        outer = _scopes.get(key)
+        try:
+            _scopes[key] = self
             self._check()
             return function()
+        finally:
+            _set(key, outer)
 
     def cancel(self) -> None:
-        self._cancelled.set()
+        self._cancelled = True
+        if wake := self._wake:
+            wake.set()
         if os.getpid() != self._pid:  # the socket is the parent's
             return
         with self._mutex, suppress(OSError):
             if self._socket:
                 shut_down(self._socket)
 
+    def _sleep(self, seconds: float) -> None:
+        wake = self._wake = threading.Event()  # first, because cancel may come at any moment
+        if not self._cancelled:
+            wake.wait(seconds)
+
     def _use(self, sock: socket.socket | None) -> None:
         with self._mutex:
             self._socket = sock
 
     def _check(self) -> None:
-        if self._cancelled.is_set():
+        if self._cancelled:
             _set(_thread_key(), None)  # the call may need the network to clean up
             raise Cancelled
 
@@ -68,7 +81,7 @@ def sleep(seconds: float) -> None:
     """Sleep, unless the call is cancelled."""
     _clock.announce(seconds)
     if scope := _current():
-        scope._cancelled.wait(seconds)
+        scope._sleep(seconds)
         _fork.halt_if_inherited()
         scope._check()
     else:
@@ -98,14 +111,8 @@ def run_breaking(sock: socket.socket, function: Callable[[], _T]) -> _T:
 @contextmanager
 def postponed() -> Iterator[None]:
     """Let a block or a function finish, even if the call is cancelled meanwhile."""
-    with _within(None):
-        yield
-
-
-@contextmanager
-def _within(scope: Scope | None) -> Iterator[None]:
-    key, outer = _thread_key(), _current()
-    _set(key, scope)
+    key = _thread_key()
+    outer = _scopes.pop(key, None)
     try:
         yield
     finally:

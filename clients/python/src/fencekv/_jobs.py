@@ -4,8 +4,9 @@ import asyncio
 import contextvars
 import weakref
 from collections.abc import Callable
-from concurrent.futures import Future
+from concurrent.futures import Executor, Future
 from contextlib import suppress
+from functools import partial
 from typing import Generic, TypeVar
 
 from . import _fork
@@ -22,12 +23,10 @@ class Job(Generic[_T]):
         self.future: Future[_T] = Future()
         self._loop = asyncio.get_running_loop()
         self._done = asyncio.Event()
-        self.future.add_done_callback(self._wake)
+        self.future.add_done_callback(partial(_wake, self._loop, self._done))
 
-    def start(
-        self, function: Callable[[], _T], submit: Callable[[Callable[[], None]], object]
-    ) -> Job[_T]:
-        """Have submit run function, with the context variables of the task."""
+    def start(self, function: Callable[[], _T]) -> Job[_T]:
+        """Run function in a new thread, with the context variables of the task."""
         context = contextvars.copy_context()
 
         def run() -> None:
@@ -36,7 +35,7 @@ class Job(Generic[_T]):
             except BaseException as error:
                 self.future.set_exception(error)
 
-        submit(run)
+        in_new_thread(run)
         return self
 
     async def result(self) -> _T:
@@ -58,10 +57,6 @@ class Job(Generic[_T]):
             with suppress(asyncio.CancelledError):  # the caller raises the first one
                 await self._done.wait()
         timer.cancel()
-
-    def _wake(self, _: object) -> None:
-        with suppress(RuntimeError):  # the loop is closed
-            self._loop.call_soon_threadsafe(self._done.set)
 
 
 class Block:
@@ -97,3 +92,17 @@ class Block:
 def in_new_thread(function: Callable[[], None]) -> None:
     """Run a call that may wait for long. In a pool it would hold up the call that it waits for."""
     _fork.thread(function).start()
+
+
+async def in_pool(pool: Executor, function: Callable[[], _T]) -> _T:
+    """Run a short call with the context variables of the task. A cancellation loses the result."""
+    loop, done = asyncio.get_running_loop(), asyncio.Event()
+    future = pool.submit(contextvars.copy_context().run, function)
+    future.add_done_callback(partial(_wake, loop, done))
+    await done.wait()
+    return future.result()
+
+
+def _wake(loop: asyncio.AbstractEventLoop, done: asyncio.Event, _: object) -> None:
+    with suppress(RuntimeError):  # the loop is closed
+        loop.call_soon_threadsafe(done.set)

@@ -137,7 +137,7 @@ class Registration:
                 _log.warning("PostgreSQL may still accept the token of %r: %s", self._lease, error)
 
     async def __aenter__(self) -> str:
-        job = Job[str]().start(self.__enter__, in_new_thread)
+        job = Job[str]().start(self.__enter__)
         try:
             return await job.result()
         except BaseException:  # after a cancellation, the thread may still register the token
@@ -146,7 +146,7 @@ class Registration:
 
     async def __aexit__(self, raised: type[BaseException] | None, *_: object) -> None:
         if raised is not GeneratorExit:  # a destroyed task can't wait
-            await Job[None]().start(self.__exit__, in_new_thread).finish()
+            await Job[None]().start(self.__exit__).finish()
 
     def _call(self, connect: Callable[[], Any], function: str) -> Any:
         """Call a function of the guard until the database has decided. It can safely run twice."""
