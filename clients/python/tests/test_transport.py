@@ -164,6 +164,12 @@ class Requests(unittest.TestCase):
             far.settimeout(PATIENCE)
             self.assertEqual(far.recv(1), b"")
 
+    def test_bytes_after_a_response_end_the_connection(self) -> None:
+        for data, is_reusable in (OK, True), (OK, True), (OK + OK, False):
+            self.far.sendall(data)
+            self.assertEqual(self.connection.send("GET", "/", {}, None).read(), b"ok")
+            self.assertEqual(self.connection.is_reusable(None), is_reusable)
+
     def test_cancelled_call_sends_nothing(self) -> None:
         def call() -> None:
             scope.cancel()

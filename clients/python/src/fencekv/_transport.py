@@ -26,6 +26,7 @@ NETWORK_ERRORS = (OSError, http.client.HTTPException)
 HANDSHAKE_POLL = 0.05
 
 _WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
+_BUFFER_SIZE = 16 << 10  # the largest record of TLS
 _CONNECT_TIMEOUT = 3
 _IDLE_TIMEOUT = 60  # below the node's, so that a write doesn't meet a connection as it closes
 _REREAD_AFTER = 1  # seconds between two looks at the files for TLS
@@ -61,7 +62,7 @@ class Endpoint(NamedTuple):
 
 
 class _TimedSocket(io.RawIOBase):
-    """The socket as http.client sees it.
+    """A socket with a deadline.
 
     The timeout of a socket starts again with each packet, so an answer that trickles in would
     never time out. Here all reads and writes share one deadline.
@@ -74,6 +75,7 @@ class _TimedSocket(io.RawIOBase):
         self._sock = sock
         self.deadline = 0.0
         self.extensions: Iterator[float] = iter(())  # later deadlines for a read that times out
+        self._received = 0
         self._unsent = b""
         self._blocks = True
 
@@ -102,25 +104,27 @@ class _TimedSocket(io.RawIOBase):
         except ConnectionError, ssl.SSLError:
             pass  # a node can refuse a large body and hang up early, so read its answer
 
-    def makefile(self, mode: str) -> io.BufferedReader:
-        return io.BufferedReader(self)
-
     def readable(self) -> bool:
         return True
+
+    def tell(self) -> int:
+        return self._received
 
     def readinto(self, buffer: Any) -> int:
         if self._unsent:  # a wrapper such as VCR.py sends the request only in getresponse
             self.flush_request()
         while True:
             try:
-                return self._finish(partial(self._receive, buffer))
+                count = self._finish(partial(self._receive, buffer))
+                self._received += count
+                return count
             except TimeoutError as error:
                 if error.errno or (later := next(self.extensions, None)) is None:
                     raise
             self.deadline = later
 
     def close(self) -> None:
-        """Do nothing. Each answer closes its file, but the socket belongs to the Connection."""
+        """Do nothing. The garbage collector may call this before a response has flushed it."""
 
     def _finish(self, attempt: Callable[[float], int]) -> int:
         """Repeat an attempt until it succeeds, the deadline passes or the call is cancelled."""
@@ -146,6 +150,20 @@ class _TimedSocket(io.RawIOBase):
         self._sock.settimeout(seconds)
 
 
+class _Stream(io.BufferedReader):
+    """The socket as http.client sees it, and the one file that all its responses read from."""
+
+    def __init__(self, timed: _TimedSocket) -> None:
+        super().__init__(timed, _BUFFER_SIZE)
+        self.sendall = timed.sendall
+
+    def makefile(self, mode: str) -> _Stream:
+        return self
+
+    def close(self) -> None:
+        """Do nothing. Each answer closes its file, but the socket belongs to the Connection."""
+
+
 class Connection:
     """An open connection to a node. One thread uses it at a time."""
 
@@ -166,8 +184,9 @@ class Connection:
         self.pid = os.getpid()
         self._used = time.monotonic()
         self._timed = _TimedSocket(sock)
+        self._stream = _Stream(self._timed)
         self._http = http.client.HTTPConnection(endpoint.host, endpoint.port)
-        self._http.sock = cast(socket.socket, self._timed)
+        self._http.sock = cast(socket.socket, self._stream)
         self._http.auto_open = 0  # its own connection would have no TLS and no deadline
         self._http.response_class = Response
 
@@ -190,6 +209,8 @@ class Connection:
         if self.pid != os.getpid():  # after a fork, the connection is the parent's
             return False
         if self._http.sock is None or self._tls is not tls:
+            return False
+        if self._stream.tell() != self._timed.tell():  # the rest would pass for the next response
             return False
         return self._timed.is_quiet() and time.monotonic() - self._used < _IDLE_TIMEOUT
 
