@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import cached_property
 from http.client import HTTPMessage
-from typing import Any, NamedTuple
+from typing import Any
 from urllib.parse import quote, urlencode
 
 from ._files import Lane
@@ -19,7 +19,8 @@ _CONTROL = re.compile(rb"[\x00-\x1f\x7f]")
 _REQUEST_ID = re.compile("[!-~]{1,128}")
 
 
-class Moment(NamedTuple):
+@dataclass(slots=True)
+class Moment:
     """A reading of both clocks. The monotonic one stops while the machine is suspended."""
 
     monotonic: float
@@ -127,7 +128,8 @@ class Call:
         return self.method, target, encoded, body
 
 
-class Answer(NamedTuple):
+@dataclass(slots=True)
+class Answer:
     headers: HTTPMessage
     body: bytes
     endpoint: Endpoint

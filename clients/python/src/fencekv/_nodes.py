@@ -6,9 +6,9 @@ import ssl
 import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from dataclasses import dataclass
 from functools import partial
 from http.client import HTTPResponse
-from typing import NamedTuple
 
 from . import _clock, _fork
 from ._call import Answer, Call, Copy, Moment
@@ -27,7 +27,8 @@ _AVOID_FAULTY_FOR = 300  # meanwhile the other nodes forward calls to that leade
 _LINGER_STEP = 2  # seconds between two looks at whether a silent connection is retired
 
 
-class Seen(NamedTuple):
+@dataclass(slots=True)
+class Seen:
     """A revision that a store had reached at a moment."""
 
     revision: int
