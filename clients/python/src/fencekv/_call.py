@@ -6,8 +6,9 @@ import re
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import cached_property
 from http.client import HTTPMessage
-from typing import Any, NamedTuple
+from typing import Any
 from urllib.parse import quote, urlencode
 
 from ._files import Lane
@@ -18,7 +19,8 @@ _CONTROL = re.compile(rb"[\x00-\x1f\x7f]")
 _REQUEST_ID = re.compile("[!-~]{1,128}")
 
 
-class Moment(NamedTuple):
+@dataclass(slots=True)
+class Moment:
     """A reading of both clocks. The monotonic one stops while the machine is suspended."""
 
     monotonic: float
@@ -45,7 +47,7 @@ class Kind(enum.Enum):
     # Begins to follow. It is patient, but no brake delays a program's start.
     FIRST_READ = enum.auto()
 
-    @property
+    @cached_property
     def is_patient(self) -> bool:
         return self in (Kind.PATIENT, Kind.FIRST_READ)
 
@@ -70,7 +72,7 @@ class Copy:
     overtaken: bool = False  # a newer connection has worked while this copy was overdue
 
 
-@dataclass
+@dataclass(slots=True)
 class Call:
     """A call of the HTTP API. Parameters, headers and fields that are None are left out."""
 
@@ -126,7 +128,8 @@ class Call:
         return self.method, target, encoded, body
 
 
-class Answer(NamedTuple):
+@dataclass(slots=True)
+class Answer:
     headers: HTTPMessage
     body: bytes
     endpoint: Endpoint

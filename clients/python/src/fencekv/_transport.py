@@ -26,6 +26,7 @@ NETWORK_ERRORS = (OSError, http.client.HTTPException)
 HANDSHAKE_POLL = 0.05
 
 _WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
+_BUFFER_SIZE = 16 << 10  # the largest record of TLS
 _CONNECT_TIMEOUT = 3
 _IDLE_TIMEOUT = 60  # below the node's, so that a write doesn't meet a connection as it closes
 _REREAD_AFTER = 1  # seconds between two looks at the files for TLS
@@ -61,7 +62,7 @@ class Endpoint(NamedTuple):
 
 
 class _TimedSocket(io.RawIOBase):
-    """The socket as http.client sees it.
+    """A socket with a deadline.
 
     The timeout of a socket starts again with each packet, so an answer that trickles in would
     never time out. Here all reads and writes share one deadline.
@@ -74,6 +75,7 @@ class _TimedSocket(io.RawIOBase):
         self._sock = sock
         self.deadline = 0.0
         self.extensions: Iterator[float] = iter(())  # later deadlines for a read that times out
+        self._received = 0
         self._unsent = b""
         self._blocks = True
 
@@ -94,42 +96,48 @@ class _TimedSocket(io.RawIOBase):
     def flush_request(self) -> None:
         rest = memoryview(self._unsent)
         self._unsent = b""
-        # A node can refuse a large body and hang up before all of it is sent. Read its answer.
-        with suppress(ConnectionError, ssl.SSLError):
+        try:
+            if not self._blocks:  # most requests fit into the system's buffer, and need no timeout
+                rest = rest[self._send_at_once(rest) :]
             while rest:
                 rest = rest[self._finish(partial(self._send, rest)) :]
-
-    def makefile(self, mode: str) -> io.BufferedReader:
-        return io.BufferedReader(self)
+        except ConnectionError, ssl.SSLError:
+            pass  # a node can refuse a large body and hang up early, so read its answer
 
     def readable(self) -> bool:
         return True
+
+    def tell(self) -> int:
+        return self._received
 
     def readinto(self, buffer: Any) -> int:
         if self._unsent:  # a wrapper such as VCR.py sends the request only in getresponse
             self.flush_request()
         while True:
             try:
-                return self._finish(partial(self._receive, buffer))
+                count = self._finish(partial(self._receive, buffer))
+                self._received += count
+                return count
             except TimeoutError as error:
                 if error.errno or (later := next(self.extensions, None)) is None:
                     raise
             self.deadline = later
 
     def close(self) -> None:
-        """Do nothing. Each answer closes its file, but the socket belongs to the Connection."""
+        """Do nothing. The garbage collector may call this before a response has flushed it."""
 
     def _finish(self, attempt: Callable[[float], int]) -> int:
         """Repeat an attempt until it succeeds, the deadline passes or the call is cancelled."""
         return _cancel.run_breaking(self._sock, lambda: _clock.wait(self.deadline, attempt))
 
+    def _send_at_once(self, data: memoryview) -> int:
+        _cancel.check()
+        try:
+            return self._sock.send(data)
+        except _WOULD_BLOCK:
+            return 0
+
     def _send(self, data: memoryview, seconds: float) -> int:
-        if not self._blocks:  # most requests fit into the system's buffer, and need no timeout
-            try:
-                if sent := self._sock.send(data):
-                    return sent
-            except _WOULD_BLOCK:
-                pass
         self._block_for(seconds)
         return self._sock.send(data)
 
@@ -140,6 +148,20 @@ class _TimedSocket(io.RawIOBase):
     def _block_for(self, seconds: float) -> None:
         self._blocks = True
         self._sock.settimeout(seconds)
+
+
+class _Stream(io.BufferedReader):
+    """The socket as http.client sees it, and the one file that all its responses read from."""
+
+    def __init__(self, timed: _TimedSocket) -> None:
+        super().__init__(timed, _BUFFER_SIZE)
+        self.sendall = timed.sendall
+
+    def makefile(self, mode: str) -> _Stream:
+        return self
+
+    def close(self) -> None:
+        """Do nothing. Each answer closes its file, but the socket belongs to the Connection."""
 
 
 class Connection:
@@ -159,11 +181,12 @@ class Connection:
         self.dialed_at = dialed_at
         self.idle_since = time.monotonic()
         self._tls = tls
-        self._pid = os.getpid()
+        self.pid = os.getpid()
         self._used = time.monotonic()
         self._timed = _TimedSocket(sock)
+        self._stream = _Stream(self._timed)
         self._http = http.client.HTTPConnection(endpoint.host, endpoint.port)
-        self._http.sock = cast(socket.socket, self._timed)
+        self._http.sock = cast(socket.socket, self._stream)
         self._http.auto_open = 0  # its own connection would have no TLS and no deadline
         self._http.response_class = Response
 
@@ -183,15 +206,17 @@ class Connection:
         return self._http.getresponse()
 
     def is_reusable(self, tls: ssl.SSLContext | None) -> bool:
-        if self._pid != os.getpid():  # after a fork, the connection is the parent's
+        if self.pid != os.getpid():  # after a fork, the connection is the parent's
             return False
         if self._http.sock is None or self._tls is not tls:
+            return False
+        if self._stream.tell() != self._timed.tell():  # the rest would pass for the next response
             return False
         return self._timed.is_quiet() and time.monotonic() - self._used < _IDLE_TIMEOUT
 
     def interrupt(self) -> None:
         """Break the connection, and so wake the thread that uses it."""
-        if self._pid == os.getpid():
+        if self.pid == os.getpid():
             with suppress(OSError):
                 _cancel.shut_down(self._sock)
 
