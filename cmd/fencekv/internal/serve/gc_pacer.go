@@ -53,6 +53,7 @@ type pacer struct {
 	shrunk   bool // and not busy since
 	shrunkAt time.Time
 	restedAt time.Time // of the last shrink at rest
+	kept     int64     // heapStats.live at the last shrink
 }
 
 // pace controls heap until ctx ends.
@@ -102,7 +103,10 @@ func (p *pacer) adjust(stats heapStats) {
 	hasSpare := stats.resident > stats.live*int64(100+growthWith(stats, peak))/100+leanGarbage
 	mayGain := hasSpare || !p.shrunk // huge pages take more than the stats show
 	hasCalmed := calm && mayGain && time.Since(p.shrunkAt) >= shrinkEvery
-	hasRested := atRest && hasSpare && time.Since(p.restedAt) >= shrinkEvery
+	// A slow load leaves less than hasSpare asks for, but it ends with free pages that a resting node never needs.
+	hasGrown := stats.live > p.kept*(100+leanGrowth)/100+leanGarbage
+	isUntidy := hasSpare || hasGrown
+	hasRested := atRest && isUntidy && time.Since(p.restedAt) >= shrinkEvery
 	switch {
 	case p.shrunk && !calm:
 		p.heap.expand()
@@ -110,7 +114,7 @@ func (p *pacer) adjust(stats heapStats) {
 	case stats.resident <= smallHeap:
 	case hasCalmed, hasRested:
 		p.heap.shrink()
-		p.shrunk, p.shrunkAt = true, time.Now()
+		p.shrunk, p.shrunkAt, p.kept = true, time.Now(), stats.live
 		if atRest {
 			p.restedAt = p.shrunkAt
 		}

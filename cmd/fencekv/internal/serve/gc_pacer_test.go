@@ -138,6 +138,25 @@ func TestPacerShrinksAtRest(t *testing.T) {
 	}
 }
 
+// If this fails, a store that was filled slowly needs more memory at rest than one that was filled quickly.
+func TestPacerShrinksOnceAfterSlowGrowth(t *testing.T) {
+	simulateHeap(t, largeStore, func(t *testing.T, h *simulatedHeap) {
+		before := h.state().shrinks
+		for range 50 {
+			h.locked(func() { h.now.live += 1 << 20 })
+			h.allocate(5<<20, time.Second)
+		}
+		time.Sleep(15 * time.Second)
+		if s := h.state(); s.resident != s.live {
+			t.Errorf("the heap at rest has %d MiB, and its contents %d", s.resident>>20, s.live>>20)
+		}
+		time.Sleep(time.Hour)
+		if got := h.state().shrinks - before; got != 1 {
+			t.Errorf("the heap shrank %d times", got)
+		}
+	})
+}
+
 // If this fails, a node that never comes to rest keeps the memory of an earlier load. Plain HTTP reaches restRate with
 // a few hundred writes a second.
 func TestPacerShrinksUnderLighterLoad(t *testing.T) {
