@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"crypto/sha256"
-	"sync"
 
 	"github.com/fencekv/fencekv/fsm/codec"
 )
@@ -55,8 +54,7 @@ func NewCommand(r Request, op Op) *Command {
 // The token is left out, because a new holder may finish the request of the old one. Also left out
 // are the sequence number, the time that an acquire may wait, and what the node adds.
 func fingerprint(principal string, op Op) [32]byte {
-	e := fingerprintEncoders.Get().(*codec.Encoder)
-	defer releaseEncoder(e)
+	e := codec.Encoder{Bytes: make([]byte, 0, 64)}
 	if principal == "" {
 		e.Byte(1) // form of the fingerprint
 	} else {
@@ -64,20 +62,16 @@ func fingerprint(principal string, op Op) [32]byte {
 		e.String(principal)
 	}
 	e.Byte(byte(op.Kind()))
-	op.fingerprint(e)
-	return sha256.Sum256(e.Bytes)
-}
-
-// The input of a fingerprint is about as large as the packed entry of its write. As garbage, it would lie between
-// those entries, and leave holes that no collection can give back (make bench NAME=footprint).
-var fingerprintEncoders = sync.Pool{New: func() any { return new(codec.Encoder) }}
-
-// releaseEncoder clears e, because its value may be erased later, and keeps it for another fingerprint.
-func releaseEncoder(e *codec.Encoder) {
-	const largestKept = 4 << 10
-	if cap(e.Bytes) <= largestKept {
-		clear(e.Bytes)
-		e.Bytes = e.Bytes[:0]
-		fingerprintEncoders.Put(e)
+	put, isPut := op.(*Put)
+	if !isPut {
+		op.fingerprint(&e)
+		return sha256.Sum256(e.Bytes)
 	}
+	// A copy of the value would be garbage of about the size of its packed entry. It would lie between those
+	// entries, and leave holes that no collection can give back (make bench NAME=footprint).
+	put.fingerprintUpToValue(&e)
+	hash := sha256.New()
+	hash.Write(e.Bytes)
+	hash.Write(put.Value)
+	return [32]byte(hash.Sum(e.Bytes[:0]))
 }

@@ -71,10 +71,16 @@ func (op *Put) decodeLevel1(d *codec.Decoder) {
 }
 
 func (op *Put) fingerprint(e *codec.Encoder) {
+	op.fingerprintUpToValue(e)
+	e.Bytes = append(e.Bytes, op.Value...)
+}
+
+// fingerprintUpToValue leaves out the bytes of the value, which come last.
+func (op *Put) fingerprintUpToValue(e *codec.Encoder) {
 	e.String(op.Key)
 	encodeCondition(e, op.If)
 	e.String(op.ContentType)
-	e.Blob(op.Value)
+	e.Uint(uint64(len(op.Value)))
 }
 
 // KindAfter returns the Attributes.Kind that the value gets if it keeps no type, see State.Stored. old is the entry
