@@ -23,7 +23,7 @@ func growthFor(live int64) int {
 }
 
 // A node that allocates slowly gains little from so much garbage. It keeps that of garbageTime, which is
-// long compared with a collection. The row memory of make bench-peers shows the effect.
+// long compared with a collection. make bench NAME=footprint shows the effect.
 const (
 	garbageTime  = 5 * time.Second
 	leastGarbage = 64 << 20 // bytes; enough for the start of a burst
@@ -50,6 +50,9 @@ const (
 const (
 	burstPerStack = 8        // bytes for each byte of the stacks
 	burstGarbage  = 32 << 20 // bytes, at most
+	// With thousands of connections, a collection takes as long as a delivery to all of them, and burstGarbage would
+	// put one into each. See make bench NAME=fleet.
+	fleetPerStack = 3
 )
 
 // A busy node trades memory for fewer collections. But the cost of one follows the pointers and the stacks far more
@@ -69,6 +72,11 @@ func busyGarbage(heap heapStats, allocated int64) int64 {
 
 // growthWith is growthAt for a heap whose contents are known.
 func growthWith(heap heapStats, allocated int64) int {
+	forFleet := min(int(heap.stacks*fleetPerStack*100/max(heap.live, 1)), growthFor(heap.live))
+	return max(growthForLoad(heap, allocated), forFleet)
+}
+
+func growthForLoad(heap heapStats, allocated int64) int {
 	usual := growthAt(heap.live, allocated)
 	if allocated >= busyRate {
 		if heap.starting { // nearly all that a start allocates stays, so a collection gains little

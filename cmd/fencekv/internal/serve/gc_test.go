@@ -72,3 +72,11 @@ func TestGarbageOfBusyNode(t *testing.T) {
 		}
 	}
 }
+
+// If this fails, a collection falls into each delivery to a large fleet, and doubles its time.
+func TestGarbageOfFleet(t *testing.T) {
+	fleet := heapStats{live: 150 << 20, scannable: 60 << 20, stacks: 50 << 20}
+	if got := growthWith(fleet, 10<<20); got != 100 {
+		t.Errorf("%d %%, want 100", got)
+	}
+}
