@@ -249,6 +249,8 @@ func (l *LiveConfig[T]) receive(a *configAnswer) {
 	isNew := !l.bindsAlike(document, before.document)
 	isOnlyHeldBack := !isNew && l.retries.answer == nil && len(a.Held) > 0 && slices.Max(a.Held) > l.heard
 	l.heard = a.Revision
+	// Without the report about the last document, a crash with this one would count against that.
+	owesReport := l.reporter.putOff(time.Duration(a.ReportAfterMs) * time.Millisecond)
 	switch {
 	case a.verdict != nil:
 		l.refusal = configRefusal{why: a.verdict}
@@ -257,7 +259,7 @@ func (l *LiveConfig[T]) receive(a *configAnswer) {
 		l.refusal = configRefusal{}
 	case isOnlyHeldBack: // the write may be the undo, which must not bring the refused values once more
 	default:
-		if a.SkipTrying && !a.Canary {
+		if a.SkipTrying && !a.Canary && !owesReport {
 			l.reporter.endQuiet()
 		} else if isNew { // a rollout must not miss the refusal
 			l.reporter.trying(tree)
@@ -286,7 +288,6 @@ func (l *LiveConfig[T]) receive(a *configAnswer) {
 			l.warn(fmt.Errorf("can't write the cache %s, so a start during an outage won't have these values: %w", l.options.Cache, err))
 		}
 	}
-	l.reporter.extendQuiet(time.Duration(a.ReportAfterMs) * time.Millisecond)
 	l.reporter.set(wire.ConsumerHealthy, tree, "")
 }
 

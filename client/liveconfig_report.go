@@ -25,13 +25,14 @@ func (r *Reporter) endQuiet() {
 	r.quietUntil = time.Time{}
 }
 
-// extendQuiet lets the next report wait for the time that a node has named, if it only raises the revision.
-func (r *Reporter) extendQuiet(wait time.Duration) {
+// putOff lets the next report wait for the time that a node has named, if it only raises the revision. That replaces
+// any earlier such time. putOff reports whether it has thereby ended the wait of a report.
+func (r *Reporter) putOff(wait time.Duration) (wasWaiting bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if until := time.Now().Add(min(wait, maxQuiet)); wait > 0 && until.After(r.quietUntil) {
-		r.quietUntil = until
-	}
+	wasWaiting = wait == 0 && r.delayed != nil && time.Now().Before(r.lateUntil)
+	r.lateUntil = time.Now().Add(min(wait, maxQuiet))
+	return wasWaiting
 }
 
 // hide keeps the values of a document out of later reasons, although no report was about them.

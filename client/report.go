@@ -69,6 +69,7 @@ type Reporter struct {
 	delayed    *time.Timer         // passes newest on to key; nil if that has it
 	quiet      *backoff.ExponentialBackOff
 	quietUntil time.Time
+	lateUntil  time.Time // see putOff
 	reasons    reasons
 	stopping   bool
 }
@@ -321,7 +322,7 @@ func firstFailure(failed uint64, state string, revision uint64) uint64 {
 
 func (r *Reporter) sendWhenQuiet() {
 	r.stopDelay()
-	if wait := time.Until(r.quietUntil); wait > 0 {
+	if wait := max(time.Until(r.quietUntil), time.Until(r.lateUntil)); wait > 0 {
 		r.delayed = time.AfterFunc(wait, func() {
 			r.mu.Lock()
 			defer r.mu.Unlock()

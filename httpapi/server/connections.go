@@ -88,11 +88,11 @@ func (l *boundedListener) metrics() []prometheus.Collector {
 	}
 	return append(l.handshakes.metrics(), l.intake.metric(),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "fencekv_connections", Help: "Open connections of clients, without those above a limit.",
+			Name: "fencekv_connections", Help: "Open connections of clients, without standbys and those above a limit.",
 		}, func() float64 {
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			return float64(l.all.served)
+			return float64(l.all.served - len(l.standbys))
 		}),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "fencekv_connections_limit", Help: "Most connections that can be open, by --max-connections and ulimit -n.",

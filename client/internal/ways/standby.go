@@ -2,6 +2,7 @@ package ways
 
 import (
 	"math/rand/v2"
+	"time"
 
 	"github.com/fencekv/fencekv/client/internal/nodes"
 )
@@ -15,6 +16,9 @@ import (
 const (
 	minStandbyPause = 6   // renewals, or half a minute
 	maxStandbyPause = 384 // about half an hour
+
+	// After a link has lasted for provenAfter, the pause is short again.
+	provenAfter = 5 * time.Minute
 )
 
 // standby is the plan for a Set's standby link.
@@ -32,13 +36,16 @@ func (all *Set) KeepStandby(followed nodes.Target, token string) {
 		return
 	}
 	w := all.At(next).Shared
-	if conn := w.CurrentLink(token); conn != nil {
-		conn.KeepOpen()
-		return
-	}
-	identity := w.identity(token)
+	conn, identity := w.CurrentLink(token), w.identity(token)
 	all.mu.Lock()
 	defer all.mu.Unlock()
+	if conn != nil {
+		conn.KeepOpen()
+		if time.Since(conn.Opened) >= provenAfter {
+			all.standby = standby{}
+		}
+		return
+	}
 	if all.standby.isDue(next) && w.linkState() != wayOpening {
 		w.openStandby(identity)
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// promptReports is how many consumers of a wave report at once. So a small service is never kept waiting.
+	// promptReports is how many consumers of a wave report at once. So a change for only a few is never kept waiting.
 	promptReports = 32
 	// A wave lasts wavePerClient for each client of the node, but at most maxWave.
 	wavePerClient = 400 * time.Microsecond

@@ -123,7 +123,7 @@ func changesAt(timesMs ...float64) (changes []fault) {
 func leases(most int) limit { return atMost(most, kinds("put"), 0, lostMs) }
 
 func awayFrom(node string) counted {
-	return counted{"tries away from n" + node, func(x exchange) bool { return x.node != node }}
+	return counted{"tries away from n" + node, func(x exchange) bool { return x.node != node && x.kind != "upgrade" }}
 }
 
 // stored wants a report with a state to succeed between two times.

@@ -13,15 +13,18 @@ import (
 	"github.com/fencekv/fencekv/test/kit/bubble"
 )
 
-// followMode starts a consumer of web/, which refuses the mode "bad".
+// followMode starts a consumer of web/, which refuses the mode "bad", and needs a second for the mode "slow".
 func followMode(t *testing.T, kv *client.Client) *atomic.Value {
 	type settings struct{ Mode string }
 	mode := new(atomic.Value)
 	config, err := client.FollowConfig(t.Context(), kv, client.ConfigOptions[settings]{
 		Layers: []string{"web/"}, OnError: func(error) {},
 		Check: func(s *settings) error {
-			if mode.Store(s.Mode); s.Mode == "bad" {
+			switch mode.Store(s.Mode); s.Mode {
+			case "bad":
 				return errors.New("bad")
+			case "slow":
+				time.Sleep(time.Second)
 			}
 			return nil
 		},
@@ -45,7 +48,7 @@ func putModeNow(t *testing.T, c *bubble.Cluster, mode string) (revision uint64) 
 // If this fails, the reports of a fleet delay its change, or a correction or a refusal waits for them.
 func TestFleetGetsChangeBeforeItReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const size, moment = 100, 10 * time.Millisecond
+		const size, moment, wave = 300, 20 * time.Millisecond, 120 * time.Millisecond
 		c := bubble.Start(t, 1)
 		putModeNow(t, c, "first")
 		var modes []*atomic.Value
@@ -89,6 +92,16 @@ func TestFleetGetsChangeBeforeItReports(t *testing.T) {
 
 		change("third")
 		change("correction")
+
+		// A crash with the next write must not count against the one whose report still waits.
+		time.Sleep(10 * time.Second)
+		revision = change("fourth")
+		time.Sleep(wave)
+		change("slow")
+		if known := reported(wire.ConsumerHealthy, revision) + reported(wire.ConsumerTrying, revision); known != size {
+			t.Errorf("%d consumers use new values, although the store lacks their last report", size-known)
+		}
+
 		time.Sleep(10 * time.Second)
 		if all := reported(wire.ConsumerRefused, change("bad")); all != size {
 			t.Errorf("%d consumers have reported their refusal at once, want %d", all, size)
