@@ -203,7 +203,7 @@ func (g groups) routes() []route {
 				method: "GET", serve: g.keys.Configs.Get, needs: onEachLayer(fsm.RightRead), traits: call.ReturnsValues,
 				params:  []string{"layer", "optional", "consumer", "origins", "wait"},
 				lists:   []string{"layer", "optional"},
-				headers: []string{"If-None-Match"},
+				headers: []string{"If-None-Match", "Prefer"},
 			},
 		}},
 		{"/v1/abort/", anySegments, []endpoint{
