@@ -132,6 +132,14 @@ var pins = []pin{
 		}, "XJ4BNP4PAHH6UQKBIDPF3LRCEOYAGYNDSYLXVHFUCD7WD4QACWWQ====",
 	},
 	{
+		"sha256.New", func() string {
+			hash := sha256.New()
+			hash.Write([]byte("a"))
+			hash.Write([]byte("bc"))
+			return fmt.Sprintf("%x", hash.Sum(nil))
+		}, "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad",
+	},
+	{
 		"crc32.MakeTable crc32.Castagnoli crc32.Checksum crc32.Update", func() string {
 			table := crc32.MakeTable(crc32.Castagnoli)
 			return fmt.Sprintf("%x", crc32.Update(crc32.Checksum([]byte("1234"), table), table, []byte("56789")))
