@@ -92,7 +92,8 @@ func BenchmarkHistoryPage(b *testing.B) {
 						before := platform.CPUTime()
 						for b.Loop() {
 							r, w := httptest.NewRequest("GET", "http://localhost/v1/history?prefix=app/&limit=20"+page.query, nil), httptest.NewRecorder()
-							if handler.ServeHTTP(w, r); w.Code != 200 {
+							handler.ServeHTTP(w, r)
+							if w.Code != 200 {
 								b.Fatalf("%d: %s", w.Code, w.Body)
 							}
 						}

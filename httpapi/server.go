@@ -240,10 +240,16 @@ func NewHTTPServer(addr string, handler http.Handler) *http.Server {
 
 // withListener adds the limits of its listener to the context of a connection.
 func withListener(ctx context.Context, conn net.Conn) context.Context {
-	if encrypted, ok := conn.(*tls.Conn); ok {
-		conn = encrypted.NetConn()
-	}
+	conn = asAccepted(conn)
 	return admit.WithTurns(withSurplus(ctx, conn), conn)
+}
+
+// asAccepted returns the connection that the listener knows, which lies below any TLS.
+func asAccepted(conn net.Conn) net.Conn {
+	if encrypted, ok := conn.(*tls.Conn); ok {
+		return encrypted.NetConn()
+	}
+	return conn
 }
 
 // NewForwardedServer returns a server for the requests that other nodes forward. Use it on the

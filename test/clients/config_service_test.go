@@ -79,7 +79,7 @@ func (s *configService) awaitRecord() {
 		list := s.node.Send(s.t, "GET", wire.RouteKV+"?prefix="+wire.RolloutPrefix+s.root+"local/"+folder, nil, nil)
 		return len(harness.Decode[wire.List](s.t, list).Keys) > 0
 	}
-	harness.Await(s.t, "the record of the service", func() bool { return !exists(wire.ConsumerInfix) || exists("canary@records/") })
+	harness.Await(s.t, "the record of the service", func() bool { return !exists(wire.ConsumerInfix) || exists(wire.CanaryRecordInfix) })
 }
 
 // putAsPart writes the first part of a large change. Consumers then report "trying" first, as in a rollout.
