@@ -82,6 +82,24 @@ func TestLayersWaitForCanary(t *testing.T) {
 	})
 }
 
+// If this fails, a program tries values a second time that it has just refused, because it has become their canary.
+func TestCanaryGetsNoValuesTwice(t *testing.T) {
+	withLayers(t, func(t *testing.T, s layerSite) {
+		old := s.startChecked("canary")
+		time.Sleep(time.Minute)
+		refused := s.next(asCanary, old, func() { s.commit("web/rps=bad") })
+		equal(t, "the mark before the service has a record", false, refused.Canary)
+		s.reportChecked("canary", wire.ConsumerRefused, refused, old)
+
+		go s.handler.Lead()
+		defer s.handler.Drain()
+		s.pollDuring(twoLayers+asCanary, refused.ETag, func() { time.Sleep(time.Second) }).is(304, "").has("ETag", refused.ETag)
+		equal(t, "the mark for a caller that lacks the values", true, s.config(asCanary).Canary)
+		undone := s.next(asCanary, refused, func() { s.commit("web/rps=2") })
+		equal(t, "the document after the undo", string(old.Document), string(undone.Document))
+	})
+}
+
 // If this fails, a frozen canary holds a write up for ever.
 func TestNextCanaryBeginsWithoutAWrite(t *testing.T) {
 	withCanaries(t, func(t *testing.T, s layerSite) {

@@ -71,8 +71,8 @@ func (s *configService) put(key, value string) (revision uint64) {
 	return harness.Decode[wire.Written](s.t, s.node.Put(s.t, s.root+key, value, nil)).Revision
 }
 
-// awaitRecord waits until the leader knows the service, if a program has reported. A write before that reaches the
-// program once as an ordinary value and again as a canary's, so the program would check a refused one twice.
+// awaitRecord waits until the leader knows the service, if a program has reported. A write before that may reach
+// the program without a canary's mark.
 func (s *configService) awaitRecord() {
 	s.t.Helper()
 	exists := func(folder string) bool {

@@ -192,8 +192,14 @@ func (s *Configs) viewOf(c *call.Call, state *fsm.State, q *configQuery) (*confi
 	v.held, v.watched = slices.Compact(v.held), slices.Compact(v.watched)
 	v.contents = sha256.Sum256(contents)
 	// A write that waits for a canary is not in the tag, so it costs the others no response and no report.
-	tag := sha256.Sum256(fmt.Append(contents, stored, v.held, v.canary, v.failure == nil))
-	v.tag = binary.BigEndian.Uint64(tag[:])%wire.MaxNumber + 1
+	tagWith := func(isCanary bool) uint64 {
+		sum := sha256.Sum256(fmt.Append(contents, stored, v.held, isCanary, v.failure == nil))
+		return binary.BigEndian.Uint64(sum[:])%wire.MaxNumber + 1
+	}
+	// A caller that got these values without the mark has tried them already, and would only try them again.
+	if v.tag = tagWith(false); v.canary && !slices.Contains(q.known.listed, v.tag) {
+		v.tag = tagWith(true)
+	}
 	if hold != nil {
 		v.held = hold.Held
 	}
