@@ -57,14 +57,21 @@ func (s *Watches) longPoll(w http.ResponseWriter, c *call.Call, q poll) error {
 	expired, stop := c.Permission.Expired()
 	defer stop()
 	s.Gate.EndDelivery(q.consumer)
-	for over, woken := false, false; ; woken = true {
+	var read wire.Read
+	for over, woken := false, false; ; woken = !over {
 		if !acceptsStale(c) {
 			if err := s.catchUp(c.Context()); err != nil {
 				return err
 			}
 		}
-		state, read, err := s.States.Read(w, c)
-		if err == nil && q.consumer != "" && woken && !over && !q.skipsQueue(state) {
+		var state *fsm.State
+		var err error
+		if woken { // the first read has made sure that this node has all writes from before the request
+			state, read, err = s.States.Refresh(w, c, read)
+		} else {
+			state, read, err = s.States.Read(w, c)
+		}
+		if err == nil && q.consumer != "" && woken && !q.skipsQueue(state) {
 			s.Gate.BeginDelivery(ctx, c.Who.Principal, q.consumer)
 			state, read, err = s.States.Refresh(w, c, read) // the change may have been undone meanwhile
 		}
