@@ -96,7 +96,7 @@ func (b *backlog) releaseWithoutCanary(s *fsm.State) {
 			isForced := history.IsUrgent(value) || write <= accepted[k.layer]
 			passedRollout := b.done.has(write)
 			// A service that is down has nothing to lose, unless a canary already tries the write.
-			mayEndOutage := b.Down && !b.isTried(write)
+			mayEndOutage := b.wasDownAt(write) && !b.isTried(write)
 			if isForced || passedRollout || mayEndOutage {
 				exempt = append(exempt, write)
 			}

@@ -29,6 +29,10 @@ type record struct {
 	Down   bool  `json:"down,omitempty"`   // the released values fail, or have never worked, and nobody is healthy
 	IdleMs int64 `json:"idleMs,omitempty"` // since when no instance runs; 0 while one does
 
+	// Recovers marks the write of the record that has ended Down. Nodes have given all writes before it to everybody,
+	// also those that came after the leader's decision.
+	Recovers bool `json:"recovers,omitempty"`
+
 	revision uint64 // at which it was stored; 0 if it wasn't
 }
 
@@ -82,6 +86,14 @@ func (f *failure) isCertain() bool { return f != nil && f.IsCertain }
 // suspects reports whether a failed write may be one of key.
 func (r *record) suspects(key string) bool {
 	return slices.ContainsFunc(r.Trials, func(t trial) bool { return t.Failure.suspects(key) })
+}
+
+// wasDownAt reports whether the service counted as down when a write arrived, or does so now.
+func (r *record) wasDownAt(write uint64) bool {
+	if r.Recovers {
+		return write < r.revision
+	}
+	return r.Down
 }
 
 func (r *record) hasFailure() bool {

@@ -163,6 +163,7 @@ func (x *Index) advance(s *fsm.State, r *record, members []*member, c clock) {
 	r.Replaced = r.Replaced && len(r.Trials) > 0
 	wasDown := r.Down
 	n.noteHealth()
+	r.Recovers = wasDown && !r.Down && r.revision != 0
 	if r.Down && !wasDown {
 		n.backlog = x.readBacklog(s, r)
 	}
