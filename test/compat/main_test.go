@@ -14,13 +14,16 @@ import (
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
-// needFirstBinary matches the tests that build the first release.
-const needFirstBinary = "^TestFormat1(DirectoriesAreMigrated|MigrationIsFinishedByTheNode|ClusterIsUpgraded)$"
+// These match the tests that -short leaves out.
+const (
+	needFirstBinary   = "^TestFormat1(DirectoriesAreMigrated|MigrationIsFinishedByTheNode|ClusterIsUpgraded)$"
+	repeatLastRelease = "^Test(ReleasedTests|Examples)$"
+)
 
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if leftOut := flag.Lookup("test.skip").Value; testing.Short() {
-		_ = leftOut.Set(strings.TrimSuffix(needFirstBinary+"|"+leftOut.String(), "|")) // it takes any text
+		_ = leftOut.Set(strings.TrimSuffix(needFirstBinary+"|"+repeatLastRelease+"|"+leftOut.String(), "|")) // it takes any text
 	}
 	code := harness.Run(m)
 	stopPostgres()

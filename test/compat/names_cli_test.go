@@ -24,15 +24,14 @@ func listCommands(t *testing.T, b build) names {
 	defer t.Setenv("FENCEKV_ADDR", "")
 	found := names{}
 	aliases := regexp.MustCompile(`(?m)^Aliases:\n +(.*)`)
-	var visit func(command, inherited []string)
-	visit = func(command, inherited []string) {
+	var visit func(command, inherited []string, help string)
+	visit = func(command, inherited []string, help string) {
 		flags := complete(t, b, command, "-")
 		for _, flag := range flags {
 			if !slices.Contains(inherited, flag) {
 				found.add(slices.Concat([]string{"flag"}, command, []string{flag})...)
 			}
 		}
-		help, _ := helpOf(b, command)
 		if match := aliases.FindStringSubmatch(help); match != nil {
 			for alias := range strings.SplitSeq(match[1], ", ") {
 				found.add(slices.Concat([]string{"command"}, command[:len(command)-1], []string{alias})...)
@@ -42,13 +41,17 @@ func listCommands(t *testing.T, b build) names {
 			return
 		}
 		for _, sub := range complete(t, b, command, "") {
-			if below := append(slices.Clip(command), sub); sub != "help" && isCommand(b, below) {
+			below := append(slices.Clip(command), sub)
+			// Any other word gets an error, or the help of its parent.
+			if own, err := helpOf(b, below); sub != "help" && err == nil && own != help {
 				found.add(append([]string{"command"}, below...)...)
-				visit(below, flags)
+				visit(below, flags, own)
 			}
 		}
 	}
-	visit(nil, nil)
+	help, err := helpOf(b, nil)
+	check(t, err)
+	visit(nil, nil, help)
 	return found
 }
 
@@ -60,13 +63,6 @@ func complete(t *testing.T, b build, command []string, typed string) (words []st
 		}
 	}
 	return words
-}
-
-// isCommand relies on a command having another help than its parent.
-func isCommand(b build, command []string) bool {
-	help, err := helpOf(b, command)
-	ofParent, _ := helpOf(b, command[:len(command)-1])
-	return err == nil && help != ofParent
 }
 
 func helpOf(b build, command []string) (string, error) {

@@ -15,7 +15,6 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/test/kit/counterparts"
-	"github.com/fencekv/fencekv/test/kit/page"
 )
 
 var (
@@ -33,9 +32,9 @@ func TestReleasedTests(t *testing.T) {
 	released := upgradedRelease(t)
 	t.Run("manual", func(t *testing.T) {
 		t.Parallel() // it mostly waits, so the others can run beside it
-		if files, leftOut := chooseSystemTests(t, released); len(files) > 0 {
-			goTest(t, released, "test/system", testsIn(t, released, files), leftOut...)
-		}
+		const system = "test/system/*_test.go"
+		files := slices.Concat(filesWith(t, released, system, readsPages), changedFiles(t, released, glob(t, released, system)))
+		goTest(t, released, "test/system", testsIn(t, released, files))
 	})
 	t.Run("clients", func(t *testing.T) {
 		t.Parallel()
@@ -52,48 +51,6 @@ func TestReleasedTests(t *testing.T) {
 			}
 		})
 	})
-}
-
-// chooseSystemTests returns the files that have changed, and those that read a page. With -short, that page must
-// have other examples today. leftOut matches the subtests that need not run.
-func chooseSystemTests(t *testing.T, released string) (files, leftOut []string) {
-	const system = "test/system/*_test.go"
-	changed := changedFiles(t, released, glob(t, released, system))
-	if !testing.Short() {
-		return slices.Concat(filesWith(t, released, system, readsPages), changed), nil
-	}
-	var pages []string
-	root := Root(t)
-	for _, file := range append(glob(t, released, "docs/*/*.md"), "README.md") {
-		examples := func(source string) []page.Block { return page.Blocks(string(readFile(t, source, file))) }
-		if !exists(filepath.Join(root, file)) || !slices.Equal(examples(released), examples(root)) {
-			pages = append(pages, regexp.QuoteMeta(strings.TrimSuffix(strings.TrimPrefix(file, "docs/"), ".md")))
-		}
-	}
-	t.Logf("pages with other examples: %q", pages)
-	if !slices.Contains(changed, "test/system/guides_test.go") {
-		leftOut = []string{"^TestGuides$/" + anyOf(sameGuides(t, released, pages))}
-	}
-	reads := regexp.MustCompile(`\b(` + strings.Join(append(pages, "no page"), "|") + `)(\.md)?"`)
-	return slices.Concat(filesWith(t, released, system, reads), changed), leftOut
-}
-
-// sameGuides returns the subtests of TestGuides that have today's script and today's examples. Otherwise one changed
-// page would run all guides twice.
-func sameGuides(t *testing.T, released string, changedPages []string) (names []string) {
-	const scripts = "test/system/testdata/guides/*.sh"
-	changed := changedFiles(t, released, glob(t, released, scripts))
-	if slices.Contains(changed, "test/system/testdata/guides/steps.sh") { // all guides use it
-		return nil
-	}
-	for _, script := range glob(t, released, scripts) {
-		name := strings.TrimSuffix(path.Base(script), ".sh")
-		hasOtherExamples := slices.ContainsFunc(changedPages, func(page string) bool { return path.Base(page) == name })
-		if !hasOtherExamples && !slices.Contains(changed, script) {
-			names = append(names, name)
-		}
-	}
-	return names
 }
 
 func runPythonTests(t *testing.T, released string) {
@@ -133,15 +90,13 @@ func runGoClientTests(t *testing.T, released string) {
 	}
 }
 
-// goTest runs the tests of a package that match a pattern, and none of leftOut. They inherit the path of this
-// build's binary.
-func goTest(t *testing.T, source, pkg, pattern string, leftOut ...string) {
+// goTest runs the tests of a package that match a pattern. They inherit the path of this build's binary.
+func goTest(t *testing.T, source, pkg, pattern string) {
 	gone := []string{"TestRollingUpgrade"} // it makes up the next build from the release's own source
 	for _, b := range breaks {
 		gone = append(gone, b.tests...)
 	}
-	skip := strings.Join(append(leftOut, anyOf(gone)), "|")
-	command := exec.Command("go", "test", "-count=1", "-vet=off", "-timeout=20m", "-run", pattern, "-skip", skip)
+	command := exec.Command("go", "test", "-count=1", "-vet=off", "-timeout=20m", "-run", pattern, "-skip", anyOf(gone))
 	// The release's tests look for Python's libraries with the python3 in the PATH. Nobody would see them skip.
 	programs := "PATH=" + filepath.Dir(counterparts.PythonWithLibraries(t)) + ":" + os.Getenv("PATH")
 	command.Dir, command.Env = filepath.Join(source, pkg), append(os.Environ(), "CGO_ENABLED=0", goFlags(), programs)
