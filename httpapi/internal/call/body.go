@@ -1,7 +1,6 @@
 package call
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -9,7 +8,6 @@ import (
 	"net/http"
 	"reflect"
 	"runtime"
-	"strings"
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
@@ -192,8 +190,7 @@ func DecodeJSON(text []byte, v any) error {
 	}
 	err := jsonerror.UnmarshalKnown(text, v)
 	if wrongType, ok := errors.AsType[*jsonerror.TypeError](err); ok && wrongType.Field != "" {
-		got := strings.TrimSpace(wrongType.Kind + " " + wrongType.Number)
-		return problem.Invalid(wrongType.Field, "must not be a JSON %s%s", got, adviseType(err))
+		return problem.Invalid(wrongType.Field, "must not be %s%s", describeKind(wrongType), adviseType(wrongType.Want))
 	}
 	if err != nil {
 		return problem.Invalid("body", "can't be read: %v", err)
@@ -201,14 +198,19 @@ func DecodeJSON(text []byte, v any) error {
 	return nil
 }
 
-// adviseType returns a sentence that says what belongs in place of a value of the wrong type, or "".
-func adviseType(err error) string {
-	cause, ok := errors.AsType[*json.UnmarshalTypeError](err)
-	if !ok {
-		return ""
+// describeKind names a value that doesn't fit its field. It leaves out a number, which may be a password.
+func describeKind(wrong *jsonerror.TypeError) string {
+	zero := reflect.Zero(wrong.Want)
+	takesNumbers := zero.CanInt() || zero.CanUint() || zero.CanFloat()
+	if takesNumbers && wrong.Kind == "number" {
+		return "this JSON number"
 	}
+	return "a JSON " + wrong.Kind
+}
+
+// adviseType returns a sentence that says what belongs in place of a value of the wrong type, or "".
+func adviseType(wanted reflect.Type) string {
 	const advice = ". Replace it with "
-	wanted := cause.Type
 	for wanted.Kind() == reflect.Pointer {
 		wanted = wanted.Elem()
 	}

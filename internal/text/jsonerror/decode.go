@@ -1,24 +1,29 @@
 package jsonerror
 
 import (
-	"bytes"
 	"cmp"
-	"encoding"
 	"encoding/base64"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"reflect"
 	"strings"
+	"time"
 )
+
+// v1Rules decodes as encoding/json does, so the case of a name doesn't matter. But the errors are
+// those of v2, which have the exact path to the mistake.
+var v1Rules = jsonv2.JoinOptions(json.DefaultOptionsV1(), json.ReportErrorsWithLegacySemantics(false))
 
 // TypeError is a value of the wrong kind, or a number that doesn't fit its field.
 type TypeError struct {
 	// Field has the names of the fields around the value, with dots between them. It includes those of
 	// embedded structs, but neither the index in a list nor the key of a map. Clients rely on that form.
-	Field  string
-	Kind   string // object, array, string, number or bool
-	Number string // the number that doesn't fit a numeric field. Error leaves it out
+	Field string
+	Kind  string       // object, array, string, number or bool, or value if it is not known
+	Want  reflect.Type // of the Go value that it doesn't fit
 }
 
 func (e *TypeError) Error() string {
@@ -28,18 +33,21 @@ func (e *TypeError) Error() string {
 // Unmarshal is json.Unmarshal with our own errors. errors.As also finds that of encoding/json in them.
 // It is for our own types, because it may call their methods twice.
 func Unmarshal(text []byte, into any) error {
-	return explain(json.Unmarshal(text, into), text, into, false)
+	original := json.Unmarshal(text, into) // unlike v2, it still fills the fields after one that doesn't fit
+	if original == nil {
+		return nil
+	}
+	scratch := reflect.New(reflect.TypeOf(into).Elem()).Interface()
+	return &explained{explain(jsonv2.Unmarshal(text, scratch, v1Rules), text, into), original}
 }
 
-// UnmarshalKnown is Unmarshal, but refuses names for which there is no field.
+// UnmarshalKnown is like Unmarshal, but refuses names for which there is no field. It stops at the
+// first mistake, and returns only our own error.
 func UnmarshalKnown(text []byte, into any) error {
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.DisallowUnknownFields()
-	err := decoder.Decode(into)
-	if err == nil && len(bytes.Trim(text[decoder.InputOffset():], " \t\r\n")) > 0 {
-		return FindSyntax(text)
+	if err := jsonv2.Unmarshal(text, into, v1Rules, jsonv2.RejectUnknownMembers(true)); err != nil {
+		return explain(err, text, into)
 	}
-	return explain(err, text, into, true)
+	return nil
 }
 
 // explained shows only our own error.
@@ -48,108 +56,56 @@ type explained struct{ own, original error }
 func (e *explained) Error() string   { return e.own.Error() }
 func (e *explained) Unwrap() []error { return []error{e.own, e.original} }
 
-func explain(original error, text []byte, into any, onlyKnown bool) error {
-	if original == nil {
-		return nil
-	}
+// explain returns our own error for one of v2.
+func explain(err error, text []byte, into any) error {
+	// Syntax comes first, because in broken JSON a part of a value can look like an unknown name.
 	if mistake := FindSyntax(text); mistake != nil {
-		return &explained{mistake, original}
+		return mistake
 	}
-	w := &typeWalk{scanner: scanner{text: text}, onlyKnown: onlyKnown}
-	w.checkValue(reflect.TypeOf(into), "")
-	return &explained{cmp.Or(w.refusal, w.misfit, errors.New("the JSON has an unexpected form")), original}
-}
-
-// typeWalk compares valid JSON with the type that it was decoded into.
-type typeWalk struct {
-	scanner
-	onlyKnown bool
-	misfit    error // the first value or name that doesn't fit
-	refusal   error // the first error of a type that decodes itself. It counts before any misfit
-}
-
-func (w *typeWalk) checkValue(t reflect.Type, field string) {
-	for t.Kind() == reflect.Pointer {
-		t = t.Elem()
+	cause, ok := errors.AsType[*jsonv2.SemanticError](err)
+	if !ok || cause.GoType == nil {
+		return errors.New("the JSON has an unexpected form")
 	}
-	w.skipSpace()
-	switch kind := t.Kind(); {
-	case decodesItself(t):
-		w.checkWhole(t, field)
-	case kind == reflect.Struct && w.skip("{"):
-		w.checkMembers(func(name string) { w.checkField(t, name, field) })
-	case kind == reflect.Map && w.skip("{"):
-		w.checkMembers(func(string) { w.checkValue(t.Elem(), field) })
-	case (kind == reflect.Slice || kind == reflect.Array) && w.skip("["):
-		w.eachEntry("]", func() { w.checkValue(t.Elem(), field) })
-	default:
-		w.checkWhole(t, field)
+	if errors.Is(err, jsonv2.ErrUnknownName) {
+		return fmt.Errorf("json: unknown field %q", cause.JSONPointer.LastToken()) // released command lines look for these words
 	}
-}
-
-func (w *typeWalk) checkMembers(check func(name string)) {
-	w.eachEntry("}", func() {
-		var name string
-		_ = json.Unmarshal(w.readValue(), &name) // it is valid
-		w.skipSpace()
-		w.skip(":")
-		check(name)
-	})
-}
-
-func (w *typeWalk) checkField(t reflect.Type, name, outer string) {
-	if path, fieldType := findField(t, name); fieldType != nil {
-		w.checkValue(fieldType, strings.TrimPrefix(outer+"."+path, "."))
-		return
-	}
-	w.readValue()
-	if w.onlyKnown && w.misfit == nil {
-		w.misfit = fmt.Errorf("json: unknown field %q", name) // released command lines look for these words
-	}
-}
-
-// checkWhole checks a value without looking at its parts.
-func (w *typeWalk) checkWhole(t reflect.Type, field string) {
-	value := w.readValue()
-	if own, ok := reflect.New(t).Interface().(json.Unmarshaler); ok {
-		w.refusal = cmp.Or(w.refusal, own.UnmarshalJSON(value))
-		return
-	}
-	if w.misfit != nil {
-		return
-	}
-	err := json.Unmarshal(value, reflect.New(t).Interface())
-	if err == nil {
-		return
-	}
+	field := fieldAt(reflect.TypeOf(into), cause.JSONPointer)
 	if corrupt, ok := errors.AsType[base64.CorruptInputError](err); ok {
-		w.misfit = corrupt
-		return
+		return fmt.Errorf("%s has %w", cmp.Or(field, "it"), corrupt)
 	}
-	wrong := &TypeError{Field: field, Kind: kindOf(value)}
-	if zero := reflect.Zero(t); wrong.Kind == "number" && (zero.CanInt() || zero.CanUint() || zero.CanFloat()) {
-		wrong.Number = string(value)
+	if cause.GoType == reflect.TypeFor[time.Time]() {
+		return fmt.Errorf("%s must be a time, such as 2026-07-01T22:00:00Z", cmp.Or(field, "it"))
 	}
-	w.misfit = wrong
+	return &TypeError{Field: field, Kind: cmp.Or(kindNames[cause.JSONKind], "value"), Want: cause.GoType}
 }
 
-func (w *typeWalk) eachEntry(closing string, visit func()) {
-	_ = w.scanEntries(closing, AfterItem, func() *SyntaxError { // the text is valid
-		visit()
-		return nil
-	})
+var kindNames = map[jsontext.Kind]string{
+	jsontext.KindBeginObject: "object",
+	jsontext.KindBeginArray:  "array",
+	jsontext.KindString:      "string",
+	jsontext.KindNumber:      "number",
+	jsontext.KindTrue:        "bool",
+	jsontext.KindFalse:       "bool",
 }
 
-func (w *typeWalk) readValue() []byte {
-	w.skipSpace()
-	start := w.at
-	_ = w.scanValue(0) // the text is valid
-	return w.text[start:w.at]
-}
-
-func decodesItself(t reflect.Type) bool {
-	pointer := reflect.PointerTo(t)
-	return pointer.Implements(reflect.TypeFor[json.Unmarshaler]()) || pointer.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
+// fieldAt returns the Field of a TypeError for a place in a value of type t. It takes the names from t,
+// because the pointer also has the keys of maps, which may be passwords.
+func fieldAt(t reflect.Type, pointer jsontext.Pointer) string {
+	var names []string
+	for token := range pointer.Tokens() {
+		for t.Kind() == reflect.Pointer {
+			t = t.Elem()
+		}
+		switch t.Kind() {
+		case reflect.Map, reflect.Slice, reflect.Array:
+			t = t.Elem()
+		case reflect.Struct:
+			if name, fieldType := findField(t, token); fieldType != nil {
+				names, t = append(names, name), fieldType
+			}
+		}
+	}
+	return strings.Join(names, ".")
 }
 
 // findField returns the path and type of the field with a name in any case, or nil. The struct's own
@@ -174,18 +130,4 @@ func findField(t reflect.Type, name string) (string, reflect.Type) {
 		}
 	}
 	return "", nil
-}
-
-func kindOf(value []byte) string {
-	switch value[0] {
-	case '{':
-		return "object"
-	case '[':
-		return "array"
-	case '"':
-		return "string"
-	case 't', 'f':
-		return "bool"
-	}
-	return "number"
 }
