@@ -3,11 +3,9 @@ package textfile
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"reflect"
 	"slices"
-	"strconv"
-	"unicode/utf16"
-	"unicode/utf8"
 )
 
 // JSON returns text as standard JSON, without comments and trailing commas. It refuses what
@@ -67,7 +65,7 @@ func PlainJSON(name string, text []byte, maxEntries int) ([]byte, *Error) {
 		switch c {
 		case '"':
 			end := stringEnd(text, i)
-			if HasHalfCharacter(text[i:end]) {
+			if hasHalfCharacter(text[i:end]) {
 				return nil, &Error{File: name, Line: LineAt(text, i), Text: `has a \u escape that is only half of a character`}
 			}
 			i = end - 1
@@ -121,31 +119,10 @@ func stringEnd(text []byte, start int) int {
 	return len(text)
 }
 
-// HasHalfCharacter reports whether a string has the escape of a surrogate without its partner.
-func HasHalfCharacter(quoted []byte) bool {
-	for {
-		i := bytes.IndexByte(quoted, '\\')
-		if i < 0 || i+1 == len(quoted) {
-			return false
-		}
-		first := escapedUnit(quoted[i:])
-		if !utf16.IsSurrogate(first) {
-			quoted = quoted[i+2:]
-		} else if utf16.DecodeRune(first, escapedUnit(quoted[i+6:])) != utf8.RuneError {
-			quoted = quoted[i+12:]
-		} else {
-			return true
-		}
-	}
-}
-
-// escapedUnit returns the number of the \uXXXX at the start of text, or 0.
-func escapedUnit(text []byte) rune {
-	if len(text) < 6 || text[0] != '\\' || text[1] != 'u' {
-		return 0
-	}
-	n, _ := strconv.ParseUint(string(text[2:6]), 16, 16) // 0 if they are no digits
-	return rune(n)
+// hasHalfCharacter reports whether a string in UTF-8 has the escape of a surrogate without its partner.
+// A string with another mistake is left to the check of the syntax.
+func hasHalfCharacter(quoted jsontext.Value) bool {
+	return bytes.Contains(quoted, []byte(`\u`)) && !quoted.IsValid() && quoted.IsValid(jsontext.AllowInvalidUTF8(true))
 }
 
 // CheckJSONNames finds the first name that an object repeats with another value. Readers disagree on
@@ -154,30 +131,31 @@ func CheckJSONNames(name string, text []byte) *Error {
 	// A repeat is compared with the latest value, so that a large first one isn't decoded again and again.
 	type offsets struct{ firstName, latestValue int }
 	var open []map[string]offsets // of the names in each object that is open
-	var last []byte               // the last string
-	for i, lastAt := 0, 0; i < len(text); i++ {
-		switch text[i] {
-		case '{':
+	decoder := jsontext.NewDecoder(bytes.NewBuffer(text), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	for {
+		token, err := decoder.ReadToken()
+		if err != nil {
+			return nil // the text has ended
+		}
+		container, tokens := decoder.StackIndex(decoder.StackDepth())
+		switch {
+		case token.Kind() == jsontext.KindBeginObject:
 			open = append(open, map[string]offsets{})
-		case '}':
+		case token.Kind() == jsontext.KindEndObject:
 			open = open[:len(open)-1]
-		case '"':
-			last, lastAt = text[i:stringEnd(text, i)], i
-			i += len(last) - 1
-		case ':':
-			var field string
-			_ = json.Unmarshal(last, &field) // it is valid
+		case container == jsontext.KindBeginObject && tokens%2 == 1: // the token is a name
+			field, end := token.String(), int(decoder.InputOffset())
+			value := end + bytes.IndexByte(text[end:], ':') + 1
 			at, twice := open[len(open)-1][field]
 			if !twice {
-				at.firstName = lastAt
-			} else if !reflect.DeepEqual(firstValue(text[at.latestValue:]), firstValue(text[i+1:])) {
-				return Twice(name, field, LineAt(text, lastAt), LineAt(text, at.firstName))
+				at.firstName = end
+			} else if !reflect.DeepEqual(firstValue(text[at.latestValue:]), firstValue(text[value:])) {
+				return Twice(name, field, LineAt(text, end), LineAt(text, at.firstName))
 			}
-			at.latestValue = i + 1
+			at.latestValue = value
 			open[len(open)-1][field] = at
 		}
 	}
-	return nil
 }
 
 // firstValue decodes the valid JSON value that text begins with. Numbers keep their spelling.

@@ -40,7 +40,16 @@ func WhyNotJSON(value []byte) string {
 	if m.column == 0 {
 		return m.cause
 	}
-	return fmt.Sprintf("%s (line %d, column %d)", m.cause, m.line, m.column)
+	return fmt.Sprintf("%s (%s)", m.cause, PlaceAt(value, m.at))
+}
+
+// PlaceAt returns the line and the column of the byte at offset, in words.
+func PlaceAt(text []byte, offset int) string {
+	return fmt.Sprintf("line %d, column %d", LineAt(text, offset), columnAt(text, offset))
+}
+
+func columnAt(text []byte, offset int) int {
+	return 1 + utf8.RuneCount(text[bytes.LastIndexByte(text[:offset], '\n')+1:offset])
 }
 
 // jsonMistake is a mistake in the syntax of JSON.
@@ -93,8 +102,7 @@ func findJSONMistake(text []byte) *jsonMistake {
 	case syntax.Place == jsonerror.InWord, word != "" && atStart:
 		at, cause = len(bytes.TrimRightFunc(text[:at], isLetter)), causeNoQuotes
 	}
-	column := 1 + utf8.RuneCount(text[bytes.LastIndexByte(text[:at], '\n')+1:at])
-	return &jsonMistake{at, LineAt(text, at), column, cause}
+	return &jsonMistake{at, LineAt(text, at), columnAt(text, at), cause}
 }
 
 func isLetter(r rune) bool { return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' }

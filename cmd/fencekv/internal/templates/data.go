@@ -3,6 +3,7 @@ package templates
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -58,44 +59,20 @@ func parseJSON(text string) (any, error) {
 	if len(text) > textfile.MaxEntries && strings.Count(text, ",")+strings.Count(text, "[")+strings.Count(text, "{") > textfile.MaxEntries {
 		return nil, errTooLarge
 	}
-	if textfile.HasHalfCharacter([]byte(text)) {
-		return nil, errors.New(`the value has half a character, such as \ud800 alone`)
+	// The syntax is right, so these are the only mistakes that the stricter decoder can find.
+	_, err := jsontext.NewDecoder(bytes.NewBufferString(text)).ReadValue()
+	if mistake, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		place := textfile.PlaceAt([]byte(text), int(mistake.ByteOffset))
+		if errors.Is(err, jsontext.ErrDuplicateName) {
+			return nil, fmt.Errorf("an object has a name twice (%s)", place)
+		}
+		return nil, fmt.Errorf(`the value has half a character, such as \ud800 alone (%s)`, place)
 	}
 	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()
-	v, err := decodeValid(d)
+	var v any
+	err = d.Decode(&v)
 	return withNumbers(v), err
-}
-
-// decodeValid returns the next value of valid JSON. It refuses a name that an object has twice,
-// where Decode would drop the first value.
-func decodeValid(d *json.Decoder) (any, error) {
-	start, err := d.Token()
-	if _, nested := start.(json.Delim); !nested {
-		return start, err
-	}
-	list, fields := []any{}, map[string]any{}
-	for d.More() {
-		item, err := decodeValid(d)
-		if err != nil {
-			return nil, err
-		}
-		if start == json.Delim('[') {
-			list = append(list, item)
-			continue
-		}
-		name := textOf(item)
-		if _, twice := fields[name]; twice {
-			return nil, fmt.Errorf("an object has a name twice, the second time before byte %d", d.InputOffset())
-		}
-		if fields[name], err = decodeValid(d); err != nil {
-			return nil, err
-		}
-	}
-	if _, err = d.Token(); start == json.Delim('[') {
-		return list, err
-	}
-	return fields, err
 }
 
 func parseInt(v any) (int64, error) {
