@@ -2,18 +2,17 @@ package call
 
 import (
 	"bytes"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"io"
-	"strconv"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/text/document"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // maxJSONDepth is more than any body of the API needs.
@@ -27,95 +26,82 @@ const maxJSONDepth = 8
 //   - Anything after the object.
 //   - A condition that is null. encoding/json takes it for none, but JavaScript sends it for NaN.
 func checkJSON(body []byte) error {
-	if !utf8.Valid(body) || !surrogatesPaired(body) {
-		return problem.Invalid("body", "is not valid Unicode")
+	// The decoder would only find repeats with the same case, so checkJSONValue looks for them.
+	decoder := jsontext.NewDecoder(bytes.NewBuffer(body), jsontext.AllowDuplicateNames(true))
+	err := checkJSONValue(decoder, "")
+	if errors.Is(err, io.EOF) {
+		return problem.Invalid("body", "is not JSON: it is empty")
 	}
-	decoder := json.NewDecoder(bytes.NewReader(body))
-	decoder.UseNumber()
-	if err := checkJSONValue(decoder, "", 0); err != nil {
+	if mistake, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		return explainSyntax(body, int(mistake.ByteOffset))
+	}
+	if err != nil {
 		return err
 	}
-	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
-		return problem.Invalid("body", "has something after the JSON object")
+	if rest := bytes.TrimLeft(body[decoder.InputOffset():], " \t\r\n"); len(rest) > 0 {
+		return problem.Invalid("body", "has something after the JSON object (%s)", textfile.PlaceAt(body, len(body)-len(rest)))
 	}
 	return nil
 }
 
 // checkJSONValue checks the next value. field is its name, if it is in an object.
-func checkJSONValue(decoder *json.Decoder, field string, depth int) error {
+func checkJSONValue(decoder *jsontext.Decoder, field string) error {
+	depth := decoder.StackDepth()
 	if depth > maxJSONDepth {
 		return problem.Invalid("body", "nests deeper than %d levels", maxJSONDepth)
 	}
-	token, err := decoder.Token()
+	token, err := decoder.ReadToken()
 	if err != nil {
-		return problem.Invalid("body", "is not JSON")
+		return err
 	}
-	open, nested := token.(json.Delim)
-	if depth == 0 && open != '{' {
+	switch kind := token.Kind(); {
+	case kind == jsontext.KindBeginObject:
+		return checkJSONMembers(decoder)
+	case depth == 0:
 		return problem.Invalid("body", "must be a JSON object")
-	}
-	if token == nil && strings.HasPrefix(strings.ToLower(field), "if") {
+	case kind == jsontext.KindBeginArray:
+		for decoder.PeekKind() != jsontext.KindEndArray {
+			if err := checkJSONValue(decoder, ""); err != nil {
+				return err
+			}
+		}
+		_, err = decoder.ReadToken()
+		return err
+	case kind == jsontext.KindNull && strings.HasPrefix(strings.ToLower(field), "if"):
 		return problem.Invalid(problem.Truncate(field), "must not be null. Send a value, or leave the condition out")
-	}
-	if !nested {
-		return nil
-	}
-	seen := make(map[string]bool)
-	for decoder.More() {
-		var name string
-		if open == '{' {
-			token, err := decoder.Token()
-			if err != nil {
-				return problem.Invalid("body", "is not JSON")
-			}
-			name, _ = token.(string)
-			folded := strings.ToLower(strings.ToUpper(name)) // encoding/json ignores the case of names
-			if seen[folded] {
-				return problem.Invalid(problem.Truncate(name), "appears twice")
-			}
-			seen[folded] = true
-		}
-		if err := checkJSONValue(decoder, name, depth+1); err != nil {
-			return err
-		}
-	}
-	if _, err := decoder.Token(); err != nil {
-		return problem.Invalid("body", "is not JSON")
 	}
 	return nil
 }
 
-// surrogatesPaired reports whether the \u escapes of surrogates come in valid pairs.
-func surrogatesPaired(body []byte) bool {
-	for i := 0; i < len(body); i++ {
-		if body[i] != '\\' {
-			continue
+// checkJSONMembers checks an object, from after its opening brace.
+func checkJSONMembers(decoder *jsontext.Decoder) error {
+	seen := make(map[string]bool)
+	for {
+		token, err := decoder.ReadToken()
+		if err != nil || token.Kind() == jsontext.KindEndObject {
+			return err
 		}
-		i++ // the escaped character
-		first := escapedSurrogate(body[i:])
-		if first == 0 {
-			continue
+		name := token.String()
+		folded := strings.ToLower(strings.ToUpper(name)) // a name matches its field in any case
+		if seen[folded] {
+			return problem.Invalid(problem.Truncate(name), "appears twice")
 		}
-		if i+11 > len(body) || body[i+5] != '\\' ||
-			utf16.DecodeRune(first, escapedSurrogate(body[i+6:])) == utf8.RuneError {
-			return false
+		seen[folded] = true
+		if err := checkJSONValue(decoder, name); err != nil {
+			return err
 		}
-		i += 10
 	}
-	return true
 }
 
-// escapedSurrogate returns the surrogate at the start of b, which begins after a backslash.
-// It returns 0 if there is none.
-func escapedSurrogate(b []byte) rune {
-	if len(b) < 5 || b[0] != 'u' {
-		return 0
+// explainSyntax returns the problem of a body that a decoder has refused at an offset. The decoder's own
+// message may quote a password.
+func explainSyntax(body []byte, offset int) error {
+	r, size := utf8.DecodeRune(body[offset:])
+	isUTF8 := r != utf8.RuneError || size != 1
+	if why := textfile.WhyNotJSON(body); why != "" && isUTF8 {
+		return problem.Invalid("body", "is not JSON: %s", why)
 	}
-	n, err := strconv.ParseUint(string(b[1:5]), 16, 16)
-	if err != nil || !utf16.IsSurrogate(rune(n)) {
-		return 0
-	}
-	return rune(n)
+	return problem.Invalid("body", "is not valid Unicode (%s)", textfile.PlaceAt(body, offset))
 }
 
 // TxnOp reads one operation. Its problems name fields that begin with path.
