@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 )
 
 // checkRetries says when a LiveConfig repeats a failed check, and when rollouts hear of the failure. All clients

@@ -11,7 +11,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 
 	"github.com/fencekv/fencekv/client/internal/rawjson"
 	"github.com/fencekv/fencekv/client/internal/traffic"

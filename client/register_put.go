@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 
 	"github.com/fencekv/fencekv/client/internal/traffic"
 	"github.com/fencekv/fencekv/client/internal/turns"

@@ -143,7 +143,7 @@ func standardRule() rule {
 		"fsm/codec/":              {},
 		"internal/certs/":         {},
 		"internal/text/textfile/": {"golang.org/x/text/encoding/unicode", "golang.org/x/text/transform"},
-		"client/":                 {"github.com/cenkalti/backoff/v5"},
+		"client/":                 {"github.com/cenkalti/backoff/v7"},
 	}
 	free := []string{"client/tree/", "client/buckets/", "client/koanf/"} // only their users carry what they import
 	check := func(t tree) (found []string) {
@@ -177,7 +177,7 @@ func standardRule() rule {
 			"httpapi/wire/a.go":      `import _ "encoding/json"`,
 			"httpapi/wire/a_test.go": `import _ "github.com/google/go-cmp/cmp"`,
 			"fsm/a.go":               `import _ "github.com/tidwall/btree"`,
-			"client/a.go":            `import _ "github.com/cenkalti/backoff/v5"`,
+			"client/a.go":            `import _ "github.com/cenkalti/backoff/v7"`,
 			"client/tree/a.go":       `import _ "go.yaml.in/yaml/v4"`,
 		},
 	}

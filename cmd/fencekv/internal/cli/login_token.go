@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -123,7 +123,7 @@ func gitHubToken(request *http.Request) (string, error) {
 		Timeout: gitHubTimeout, Transport: &http.Transport{Proxy: envproxy.Choose, DisableKeepAlives: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
-	return backoff.Retry(request.Context(), func() (string, error) {
+	token, err := backoff.Retry(request.Context(), func() (string, error) {
 		var route envproxy.Route
 		response, err := web.Do(request.WithContext(route.Track(request.Context())))
 		if err != nil {
@@ -146,4 +146,5 @@ func gitHubToken(request *http.Request) (string, error) {
 		}
 		return body.Value, err
 	}, backoff.WithMaxTries(gitHubTries))
+	return token, backoff.LastError(err) // without the library's words on why it gave up
 }
