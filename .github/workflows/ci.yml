@@ -27,11 +27,11 @@ jobs:
       GOTOOLCHAIN: auto
       FORM: ${{ (github.event_name == 'schedule' || inputs.full) && 'full' || '' }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the stage compat builds the releases
           persist-credentials: false
-      - uses: actions/cache@v4
+      - uses: actions/cache@v6
         with:
           path: |
             /go/pkg/mod
@@ -39,15 +39,15 @@ jobs:
             /var/cache/fencekv
           key: go-${{ hashFiles('**/go.sum', 'go.mod', 'test/compat/release.go', 'test/kit/counterparts/pins.txt') }}-${{ env.FORM }}
           restore-keys: go-
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
           package-manager-cache: false
-      - uses: actions/setup-java@v5
+      - uses: actions/setup-java@v6
         with:
           distribution: temurin
           java-version: 25
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none

@@ -2,6 +2,7 @@
 #
 # - Runners need bash, Git, fencekv, FENCEKV_ADDR and FENCEKV_CACERT. Use a fresh one for each job,
 #   because a pull request can run anything on it.
+# - The actions run on Node.js 24, so a self-hosted runner must have version 2.327.1 or newer.
 # - Keep FENCEKV_STAGE and FENCEKV_RELEASE in their environments, and allow only main to use those.
 # - Let the environment production require an approval.
 # - Keep each rollout in a separate step that begins with exec. Cancel signals only the step's shell,
@@ -29,7 +30,7 @@ jobs:
     if: github.event_name == 'pull_request'
     runs-on: self-hosted
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with: {fetch-depth: 0}
       - run: |
           ./trailers.sh fencekv diff staging.target.yaml
@@ -44,7 +45,7 @@ jobs:
     outputs:
       number: ${{ steps.commit.outputs.number }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with: {fetch-depth: 0}
       - id: commit
         run: echo "number=$(git log -1 --format=%ct)" >>"$GITHUB_OUTPUT"
@@ -55,14 +56,14 @@ jobs:
       - run: ./trailers.sh fencekv diff prod.target.yaml --out prod.plan
         env:
           FENCEKV_AUTH_TOKEN: ${{ secrets.FENCEKV_STAGE }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: plan, path: prod.plan, overwrite: true}
   release:
     needs: stage
     runs-on: self-hosted
     environment: production
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with: {name: plan}
       - run: exec fencekv apply prod.plan --run "$RUN_NUMBER" --reason "$MESSAGE"
         env:
