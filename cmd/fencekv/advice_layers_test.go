@@ -61,7 +61,7 @@ func TestOverriddenKeyIsNoSuspect(t *testing.T) {
 		f.try(f.instances...)
 		api.reporter.Refused(&client.Tree{Revision: f.revisionOf("cfg/defaults/timeout")}, errors.New("the disk is full"))
 		time.Sleep(time.Second)
-		f.advisesNone(f.pipeline, api.own, "healthy with the same keys")
+		f.advisesNone(f.pipeline, api.own, "healthy with the same values")
 		f.run("rollout accept cfg/defaults/", "", 0, "")
 		f.try(f.instances...)
 
@@ -79,7 +79,7 @@ func TestOverriddenKeyIsNoSuspect(t *testing.T) {
 		f.put("cfg/defaults/timeout", "bad")
 		f.run("delete "+api.own+"timeout", "", 0, "")
 		f.try(api)
-		f.advisesNone(f.pipeline, api.own, `(?s)suspect .* of cfg/defaults/.*suspect .* of cfg/prod/api/.*the cause is not known`)
+		f.advisesNone(f.pipeline, api.own, `(?s)possible cause +cfg/defaults/timeout, written .*possible cause +cfg/prod/api/timeout, deleted .*the cause is not known`)
 	})
 }
 

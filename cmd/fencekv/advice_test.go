@@ -191,13 +191,13 @@ func TestBadDefaultIsOneCause(t *testing.T) {
 			f.change(fmt.Sprint(layeredServices[i%6], "later", i), "good")
 		}
 		f.change("cfg/defaults/log", "debug")
-		first := f.advice(f.pipeline, "cfg/prod/api/", `suspect +revision \d+ of cfg/defaults/ by admin.*: to-bad\n`)
+		first := f.advice(f.pipeline, "cfg/prod/api/", `\ncause +cfg/defaults/\S+.*, written \d+\w ago by admin: to-bad\n`)
 		for _, prefix := range append([]string{"cfg/", "cfg/prod/", "cfg/defaults/"}, layeredServices...) {
 			if diff := cmp.Diff(first, f.advice(f.pipeline, prefix, "")); diff != "" {
 				f.t.Errorf("%s has other advice:\n%s", prefix, diff)
 			}
 		}
-		f.run("rollout status", "", wire.ExitRollout, `\nfencekv: [^\n]*\n6 consumers fail since revision \d+ of cfg/defaults/[^\n]*\nTo undo[^\n]*\n\z`)
+		f.run("rollout status", "", wire.ExitRollout, `\nfencekv: [^\n]*\n6 consumers fail since a change of cfg/defaults/[^\n]*\nTo undo[^\n]*\n\z`)
 		f.run("apply - cfg/prod/web/ --rollout", "workers: 1", wire.ExitRollout, regexp.QuoteMeta(first[0]))
 
 		f.change("cfg/defaults/retries", "3") // after the advice was printed
@@ -296,7 +296,7 @@ func TestForgottenValuesGiveNoAdvice(t *testing.T) {
 		if _, err := f.admin.Erase(f.t.Context(), "cfg/defaults/timeout"); err != nil {
 			f.t.Fatal(err)
 		}
-		f.advisesNone(f.pipeline, "cfg/prod/api/", "no longer knows")
+		f.advisesNone(f.pipeline, "cfg/prod/api/", "no longer has the values")
 	})
 }
 
@@ -348,7 +348,7 @@ func TestEndNamesOverlappingRollout(t *testing.T) {
 		f.rollOut("cfg/prod/", "api: {workers: 2}")
 		team := f.onCall("team", "cfg/prod/api/")
 		team.run("rollout accept cfg/prod/api/", "", wire.ExitUsage, `fencekv rollout accept cfg/prod/ --revision \d+ --addr \S+ --auth-token-file .+\n`)
-		team.run("rollout status cfg/prod/api/", "", 0, `other rollout +rolling, revision \d+ of cfg/prod/\n`)
+		team.run("rollout status cfg/prod/api/", "", 0, `other rollout +rolling, under cfg/prod/\n`)
 		f.run("rollout abort cfg/dev/", "", wire.ExitUsage, `\Afencekv: cfg/dev/ has no running or stuck rollout[^\n]*\n[^\n]*fencekv history cfg/dev/ --addr \S+ --auth-token-file .+\n\z`)
 		f.run("rollout abort cfg/", "", wire.ExitUsage, `fencekv rollout abort cfg/prod/ --revision \d+ --addr \S+ --auth-token-file .+\n`)
 		if _, err := f.admin.AbortRollout(f.t.Context(), "cfg/prod/api/", wire.EndRollout{Token: 1}); !strings.Contains(fmt.Sprint(err), `"cfg/prod/"`) {

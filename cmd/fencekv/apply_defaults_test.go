@@ -49,7 +49,7 @@ func TestApplyWritesWhatItCannotRollOut(t *testing.T) {
 				c.fencekv("apply - app/ "+flag, "a: new", wire.ExitUsage, "has 0 consumers")
 			}
 			began := time.Now()
-			c.fencekv("apply - app/", "a: new", 0, "no rollout, because no instance reports that it follows app/\n1 change applied\n$")
+			c.fencekv("apply - app/", "a: new", 0, "no rollout, because no consumer reports that it follows app/\n1 change applied\n$")
 			if took := time.Since(began); took > time.Second {
 				c.t.Errorf("apply took %s", took)
 			}
@@ -131,6 +131,6 @@ func TestLeaderContinuesAtLevel6(t *testing.T) {
 		c.have("a=new", "w1")
 		time.Sleep(time.Minute)
 		c.have("a=new", "w1", "w2")
-		c.fencekv("rollout status app/", "", 0, "ended by +node")
+		c.fencekv("rollout status app/", "", 0, "finished by +node")
 	})
 }

@@ -135,7 +135,7 @@ func TestFailedChecksAddUp(t *testing.T) {
 		code      int
 		says      string
 	}{
-		"only with the change": {map[string]bool{"new": true}, wire.ExitRollout, "and no consumer without it has"},
+		"only with the change": {map[string]bool{"new": true}, wire.ExitRollout, "while the consumers without the change have passed"},
 		"with all values":      {map[string]bool{"old": true, "new": true}, 0, "rolled out"},
 	} {
 		t.Run(name, func(t *testing.T) {

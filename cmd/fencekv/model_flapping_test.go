@@ -120,7 +120,7 @@ func (w *world) checkFlappingChange(c *fleetChange) {
 	switch {
 	case w.isLive(c):
 		w.breaks(stagesHoldBack, "%s is left in the store:\n%s", c.value, c.output)
-	case !c.orphaned && !strings.Contains(c.output, "and no consumer without it has: "):
+	case !c.orphaned && !strings.Contains(c.output, "while the consumers without the change have passed: "):
 		w.breaks(statusIsTrue, "the pipeline doesn't say why %s has failed:\n%s", c.value, c.output)
 	default:
 		w.checkOnlyCanaries(c)

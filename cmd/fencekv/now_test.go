@@ -17,10 +17,10 @@ func TestNowPassesAFailedWrite(t *testing.T) {
 	} {
 		t.Run(c.line, func(t *testing.T) {
 			inShop(t, func(s *shop) {
-				s.fencekv("put app/size 2 --now"+s.asCI, "", 0, "All 3 consumers have it")
+				s.fencekv("put app/size 2 --now"+s.asCI, "", 0, "All 3 consumers have the write")
 				s.fencekv("put app/password typo"+s.asCI, "", 0, "")
 				time.Sleep(time.Minute)
-				s.fencekv(c.line+" --now"+s.asCI, "", 0, "All 3 consumers have it. .*no database")
+				s.fencekv(c.line+" --now"+s.asCI, "", 0, "All 3 consumers have the write. .*no database")
 				s.have(c.want, "w1", "w2", "w3")
 				s.have("password=typo", "w3")
 				s.fencekv("history app/"+s.asCI, "", 0, `size \(urgent\)`)
@@ -34,10 +34,10 @@ func TestNowForTreesInAnOutage(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.fencekv("put app/size 2 --now"+s.asCI, "", 0, "")
 		s.setBroken("w3", true)
-		s.fencekv("rollback app/ --now"+s.asCI, "", 0, "All 3 consumers have it")
+		s.fencekv("rollback app/ --now"+s.asCI, "", 0, "All 3 consumers have the write")
 		s.have("size=1", "w1", "w2", "w3")
-		s.fencekv("put app/flags/a 1 --now"+s.asCI, "", 0, "All 3 consumers have it")
-		s.fencekv("delete --prefix app/flags/ --now"+s.asCI, "", 0, "All 3 consumers have it")
+		s.fencekv("put app/flags/a 1 --now"+s.asCI, "", 0, "All 3 consumers have the write")
+		s.fencekv("delete --prefix app/flags/ --now"+s.asCI, "", 0, "All 3 consumers have the write")
 	})
 }
 
@@ -47,7 +47,7 @@ func TestNowGivesUpAfterAMinute(t *testing.T) {
 		s.run("put app/name new --now", "", 0, "No consumer reports")
 		s.consume()
 		began := time.Now()
-		s.run("put app/name slow --now", "", wire.ExitRollout, `(?s)is stored at revision \d+, but for a minute no further consumer has taken it.*It has not reached \S`)
+		s.run("put app/name slow --now", "", wire.ExitRollout, `(?s)is stored, but no further consumer has taken it for a minute.*The write has not reached \S`)
 		if took := time.Since(began); took < time.Minute || took > time.Minute+5*time.Second {
 			s.t.Errorf("it has waited for %s", took)
 		}

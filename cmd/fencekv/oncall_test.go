@@ -136,8 +136,8 @@ func TestRefusedEditIsShown(t *testing.T) {
 		_, stop := s.consume()
 		s.run("apply - app/ --rollout", "name: good", 0, "")
 		s.run("put app/name bad --reason hurry", "", 0, "")
-		s.run("rollout status app/ --watch", "", wire.ExitRollout, `(?s)refused: 0 of 1.*last change +revision \d+ .*: hurry\n.*it doesn't start.*fencekv rollback app/ --only \d+ --addr [^\n]+\n`)
-		s.run("rollout status", "", wire.ExitRollout, `(?s)app/ +refused.*1 consumer fails since revision \d+ of app/`)
+		s.run("rollout status app/ --watch", "", wire.ExitRollout, `(?s)refused: 0 of 1.*(cause|last change) +app/name, written \d+s ago.*: hurry\n.*it doesn't start.*fencekv rollback app/ --only \d+ --addr [^\n]+\n`)
+		s.run("rollout status", "", wire.ExitRollout, `(?s)app/ +refused.*1 consumer fails since a change of app/`)
 		s.measures(`change_state{prefix="app/",state="refused"} 1`)
 		s.measures(`refusal_causes{prefix="app/",state="found"} 1`)
 		s.run("rollout abort app/", "", wire.ExitUsage, `(?s)no running or stuck rollout.*fencekv rollback app/ --only \d+ --addr [^\n]+\n`)
@@ -159,7 +159,7 @@ func TestRefusalNamesItsFirstChange(t *testing.T) {
 		time.Sleep(time.Second)
 		s.run("put app/extra 2 --reason harmless", "", 0, "")
 		out, _ := s.runUntil(s.t.Context(), "rollout status app/ --watch", "")
-		advice := regexp.MustCompile(`(?s)\nsuspect [^\n]*: hurry\n.*fencekv (rollback app/ --only \d+)`).FindStringSubmatch(out)
+		advice := regexp.MustCompile(`(?s)\ncause [^\n]*: hurry\n.*fencekv (rollback app/ --only \d+)`).FindStringSubmatch(out)
 		if advice == nil {
 			s.t.Fatalf("the bad change is not named in:\n%s", out)
 		}
@@ -241,7 +241,7 @@ func TestAbortEndsLockOfJob(t *testing.T) {
 		_, ends := s.bake("--fence-token " + token)
 		s.run("rollout abort app/", "", 0, "")
 		s.run("put app/name late --fence-token "+token, "", wire.ExitStaleOwner, "was revoked")
-		ends(wire.ExitRollout, "it was aborted")
+		ends(wire.ExitRollout, `the rollout was aborted by \S+\n`)
 		s.hasOldValues()
 	})
 }
@@ -350,7 +350,7 @@ func TestEndRolloutKeepsToRights(t *testing.T) {
 			as("admin").run("access grant "+name+" "+advice[2]+" "+advice[1], "", 0, "")
 			as(name).run("rollout "+verb+" app/", "", 0, "")
 			baking.Wait()
-			ci.run("rollout status app/", "", 0, `(?s)by .* \(ci\).*ended by +`+name)
+			ci.run("rollout status app/", "", 0, `(?s)by .* \(ci\).*(aborted|accepted) by +`+name)
 		}
 	})
 }

@@ -73,7 +73,7 @@ func TestApplyNamesSickness(t *testing.T) {
 		c.launch("apply - app/ --rollout", "a: sick").ends(wire.ExitRollout, "the rollout failed: "+sickness+"\nthe old values are back")
 		c.fencekv("put app/a sick", "", 0, "")
 		time.Sleep(time.Second)
-		c.fencekv("rollout status app/", "", wire.ExitRollout, `web1 +refused +\d+ +fails its health check: status 503`)
+		c.fencekv("rollout status app/", "", wire.ExitRollout, `web1 +refused +none +fails its health check: status 503`)
 		c.launch("apply - app/ --rollout", "b: new").ends(wire.ExitRollout, "fail for other reasons\n"+sickness+"\nNothing was undone")
 	})
 }

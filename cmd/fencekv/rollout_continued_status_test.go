@@ -111,7 +111,7 @@ func TestStatusOfUnattendedRollout(t *testing.T) {
 	refused.Rollout.Unattended, refused.Rollout.Obstacle = false, "its record is too old"
 	const (
 		status = "rollout status app/"
-		calm   = "\nNobody has to act. An abort, an accept or the next job still wins over the node\nTo follow it: .* --watch --addr \\S+\n\\z"
+		calm   = "\nNobody has to act. An abort, an accept or the next job still overrules the node\nTo follow the rollout: .* --watch --addr \\S+\n\\z"
 	)
 	inEmptyCompany(t, func(c *company) {
 		for _, test := range []struct {
@@ -122,11 +122,11 @@ func TestStatusOfUnattendedRollout(t *testing.T) {
 		}{
 			{orphanedStatus("n1"), status, 0, "^state +continuing: .*\n(.*\n)*.* will finish or undo it" + calm},
 			{orphanedStatus("n1"), "rollout status", 0, "app/ +continuing on node n1"},
-			{failing, status, wire.ExitRollout, "current keys\nThe pipeline is gone. Node n1 .* about to undo its change" + calm},
+			{failing, status, wire.ExitRollout, "newest values\nThe pipeline is gone. Node n1 .* about to undo its change" + calm},
 			{failing, "rollout status", wire.ExitRollout, "1 consumer fails since .*\n.* about to undo its change" + calm},
-			{orphanedStatus(""), status, wire.ExitRollout, "The leader should continue it.*\nTo undo it"},
+			{orphanedStatus(""), status, wire.ExitRollout, "The leader should continue the rollout.*\nTo undo it"},
 			{orphanedStatus(""), "rollout status", wire.ExitRollout, "a rollout is stuck"},
-			{refused, status + " --watch", wire.ExitRollout, `(?s)\Astate.*No node continues it, because its record is too old\nTo undo it`},
+			{refused, status + " --watch", wire.ExitRollout, `(?s)\Astate.*No node continues the rollout, because its record is too old\nTo undo it`},
 			{statusEndedByNode(wire.PhaseDone), "rollout abort app/", wire.ExitUsage, "node n2 has finished the rollout"},
 		} {
 			c.runWithStatus(func(time.Duration) *wire.RolloutStatus { return test.status }, test.line, test.code, test.pattern)
@@ -148,7 +148,7 @@ func TestWatchFollowsNode(t *testing.T) {
 		steps = `(?s)\Athe pipeline is gone.*node n1 continues: 1 of 3.*waiting for the leader.*node n2 continues.*`
 	)
 	inEmptyCompany(t, func(c *company) {
-		c.runWithStatus(story(statusEndedByNode(wire.PhaseDone)), watch, 0, steps+"ended by +node n2")
+		c.runWithStatus(story(statusEndedByNode(wire.PhaseDone)), watch, 0, steps+"finished by +node n2")
 		c.runWithStatus(story(statusEndedByNode(wire.PhaseRolledBack)), watch, wire.ExitRollout, steps+"was undone by node n2")
 		c.runWithStatus(story(orphanedStatus("")), watch, wire.ExitRollout, steps+"the rollout is stuck")
 	})

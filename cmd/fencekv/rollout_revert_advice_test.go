@@ -26,14 +26,14 @@ func TestStatusAdvisesRevertAfterOutage(t *testing.T) {
 	inEmptyCompany(t, func(c *company) {
 		c.mergeDuringOutage("bad")()
 		time.Sleep(15 * time.Second)
-		c.fencekv("rollout status app/", "", wire.ExitRollout, `(?s)still fail in 20 seconds, revert it.*To continue it when the consumers work again`)
+		c.fencekv("rollout status app/", "", wire.ExitRollout, `(?s)still fail in 20 seconds, revert the change.*To continue the rollout when the consumers work again`)
 		time.Sleep(30 * time.Second)
 		for _, want := range []string{
 			`stuck: 0 of 4 consumers healthy with the new values, 1 refused, 3 waiting \(3 work with the previous values\)\n`,
-			`refused +\d+ +fails its health check: no database\n(.* waiting, held back +before \d+\n){3}`,
-			`stayed sick with it\nThe change is probably bad: the health check fails in 1 consumer with it, and passes without it\n.*\n` +
-				`To revert it: run apply with the files from before the change\n` +
-				`To undo it: fencekv rollout abort app/ --revision \d+ --addr \S+\nTo replace it with a correction: .*\n\z`,
+			`refused +none +fails its health check: no database\n(.* waiting, held back +app/a \(\d+s ago\)\n){3}`,
+			`both before and after the change\nThe change is probably bad: the health check fails in 1 consumer with the change, and passes in the consumers without the change\n.*\n` +
+				`To revert the change: run apply with the files from before the change\n` +
+				`To undo it: fencekv rollout abort app/ --revision \d+ --addr \S+\nTo replace the change with a correction: .*\n\z`,
 		} {
 			c.fencekv("rollout status app/", "", wire.ExitRollout, want)
 		}
@@ -48,6 +48,6 @@ func TestStatusAdvisesGoodChangeAgainAfterOutage(t *testing.T) {
 		c.mergeDuringOutage("good")()
 		time.Sleep(time.Minute)
 		c.fencekv("rollout status app/", "", wire.ExitRollout,
-			`(?s)1 of 4 consumers healthy, 3 waiting \(3 work with the previous values\).*To continue it: run the same apply again`)
+			`(?s)1 of 4 consumers healthy, 3 waiting \(3 work with the previous values\).*To continue the rollout: run the same apply again`)
 	})
 }

@@ -15,7 +15,7 @@ func TestApplyKeepsCure(t *testing.T) {
 		s.setBroken("w1", true)
 		time.Sleep(20 * time.Second)
 		s.setBroken("w1", false)
-		j.ends(wire.ExitRollout, "has cured a service, but one of its consumers is sick again")
+		j.ends(wire.ExitRollout, "has recovered with the change, but one of its consumers fails again")
 		j.says(0, "rollout abort")
 		s.fencekv("get app/password"+s.asCI, "", 0, "^new")
 		time.Sleep(20 * time.Second)
@@ -43,7 +43,7 @@ func TestApplyKeepsCure(t *testing.T) {
 // If this fails, nobody learns in time that a change can't be tested, or status later blames a dead pipeline.
 func TestApplyWarnsOfSickService(t *testing.T) {
 	inShop(t, func(s *shop) {
-		const change, warning = "{password: old, size: 2}", "fails its health check in 3 consumers, and passes it in none"
+		const change, warning = "{password: old, size: 2}", "has no healthy consumer, and its health check fails in 3 consumers"
 		s.setPassword("")
 		s.fencekv("diff "+s.files(change)+s.asCI, "", 0, warning)
 		s.merge(change, "").ends(wire.ExitRollout, "(?s)"+warning+".*1 change applied.*can't be tested")
@@ -71,7 +71,7 @@ func TestApplyUndoesFlapping(t *testing.T) {
 	}
 	t.Run("only the canary", func(t *testing.T) {
 		inShop(t, func(s *shop) {
-			flap(s, "w1").ends(wire.ExitRollout, "(?s)"+warning+".*no consumer without it has: no database.*rolled back")
+			flap(s, "w1").ends(wire.ExitRollout, "(?s)"+warning+".*the consumers without the change have passed: no database.*rolled back")
 			s.allHave("size=1")
 		})
 	})
@@ -98,7 +98,7 @@ func TestCorrectionNamesShortcut(t *testing.T) {
 	t.Run("by default", func(t *testing.T) {
 		inShop(t, func(s *shop) {
 			s.setPassword("new")
-			s.merge(cure, "").ends(0, "all other instances stay sick without it, so they get it now")
+			s.merge(cure, "").ends(0, "the other consumers still fail, so all get the change now")
 		})
 	})
 }
@@ -118,7 +118,7 @@ func TestTakeOverWarnsOfLostCure(t *testing.T) {
 					s.merge(next, "--take-over --dry-run").ends(0, advice)
 				}
 				j := s.merge(next, "--take-over")
-				j.ends(0, "(?s)aborted the stuck rollout.*had cured some consumers.*rolled out: 3 of 3")
+				j.ends(0, "(?s)aborted the stuck rollout.*worked only with the aborted change.*rolled out: 3 of 3")
 				j.says(0, advice)
 			})
 		})

@@ -38,14 +38,14 @@ func TestStatusOfUntestedChange(t *testing.T) {
 		for range 2 {
 			c.podWithCheck(func(string) bool { return isUp.Load() })
 		}
-		c.fencekv("rollout status app/", "", 0, `trying +has not passed its health check yet: no database`)
+		c.fencekv("rollout status app/", "", 0, `trying +none +has not passed its health check yet: no database`)
 		time.Sleep(20 * time.Second)
 		c.launch("apply - app/ --rollout --stages 1", "a: new").ends(wire.ExitRollout, "can't be tested")
 		for _, want := range []string{
-			`untested +a service was sick before the change`,
-			`the rollout is stuck: its change is untested, because a service was sick`,
-			`To replace it with a correction: run apply with`,
-			`To continue it when the consumers work again: run the same apply again`,
+			`untested +a service failed its health check both before and after the change`,
+			`the rollout is stuck: its change is untested, because a service failed its health check`,
+			`To replace the change with a correction: run apply with`,
+			`To continue the rollout when the consumers work again: run the same apply again`,
 		} {
 			c.fencekv("rollout status app/", "", wire.ExitRollout, want)
 		}
@@ -62,7 +62,7 @@ func TestStatusSuspectsPutBeforeSickness(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		isBroken.Store(true)
 		time.Sleep(20 * time.Second)
-		c.fencekv("rollout status app/", "", wire.ExitRollout, `(?s)suspect +revision \d+ of app/[^\n]*faster.*No undo is advised, because .* may also be an outage`)
+		c.fencekv("rollout status app/", "", wire.ExitRollout, `(?s)possible cause +app/a, written [^\n]*faster.*No undo is advised, because .* may also be an outage`)
 	})
 }
 
@@ -84,7 +84,7 @@ func TestStatusAdvisesNoUndoOfCure(t *testing.T) {
 		c.fencekv("rollout status app/", "", wire.ExitRollout, "No undo is advised, because the service has recovered with that change")
 		hiccups.Store(false)
 		time.Sleep(20 * time.Second)
-		c.fencekv("rollout status app/", "", wire.ExitRollout, "an undo may make it sick again\nTo keep it: ")
+		c.fencekv("rollout status app/", "", wire.ExitRollout, "an undo may break that service again\nTo keep it: ")
 		c.launch("apply - app/ --rollout --stages 2 --bake 1m", "a: new").ends(0, "rolled out: 3 of 3")
 	})
 }

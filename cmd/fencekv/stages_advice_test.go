@@ -56,12 +56,12 @@ func TestStatusShowsWhoIsHeldBack(t *testing.T) {
 	inCompany(t, func(c *company) {
 		j := c.launch(inStages, "a: new")
 		time.Sleep(10 * time.Second)
-		c.fencekv("rollout status app/", "", 0, `(?s)w2[^\n]* waiting, held back +before \d+.*w1[^\n]* healthy +\d+`)
+		c.fencekv("rollout status app/", "", 0, `(?s)w2[^\n]* waiting, held back +app/a \(\d+s ago\).*w1[^\n]* healthy +none`)
 		j.kill()
 		time.Sleep(time.Minute)
 		c.fencekv("put app/extra 2", "", 0, "")
 		time.Sleep(10 * time.Second)
-		c.fencekv("rollout status app/", "", wire.ExitRollout, `(?s)waiting, held back +\d+ without \d+.*To keep it: fencekv rollout accept`)
+		c.fencekv("rollout status app/", "", wire.ExitRollout, `(?s)waiting, held back +app/a \(\d+s ago\).*To keep it: fencekv rollout accept`)
 	})
 }
 
@@ -71,7 +71,7 @@ func TestUselessStages(t *testing.T) {
 		for _, sizes := range []string{"3,1", "1,1", "50%,25%", "2,50%,2"} {
 			c.fencekv("apply - app/ --rollout --stages "+sizes, "a: new", wire.ExitUsage, "sizes must rise")
 		}
-		c.launch("apply - app/ --rollout --stages 4 --bake 1s", "a: 1").ends(0, "warning: the first stage admits all")
+		c.launch("apply - app/ --rollout --stages 4 --bake 1s", "a: 1").ends(0, "warning: the first stage already gives the change to all")
 		j := c.launch("apply - app/ --rollout --stages 10%,2 --bake 1s", "a: 3")
 		if j.ends(0, "rolled out"); strings.Contains(j.out.String(), "warning") {
 			c.t.Errorf("good stages get a warning:\n%s", &j.out)

@@ -31,7 +31,7 @@ func TestStagesSpreadOverServices(t *testing.T) {
 		j := c.launch("apply - shared/ --rollout --stages each,50% --bake 20s", "a: new")
 		time.Sleep(10 * time.Second)
 		c.have("a=new", "api1", "job1", "web1")
-		c.fencekv("rollout status shared/", "", 0, `stage 1 of 3 \(each\)`)
+		c.fencekv("rollout status shared/", "", 0, `stage 1 of 3: one consumer of each service`)
 		time.Sleep(20 * time.Second)
 		c.have("a=new", "api1", "job1", "web1", "web2", "web3")
 		j.ends(0, "rolled out: 10 of 10")
@@ -65,7 +65,7 @@ func TestCrashLoopIsShown(t *testing.T) {
 					time.Sleep(1700 * time.Millisecond)
 				}
 				c.fencekv(inStages, "a: good", wire.ExitUsage, "pass --rollout=false once")
-				c.fencekv("apply - app/", "a: good", 0, "no rollout, because no instance that follows app/ stays up")
+				c.fencekv("apply - app/", "a: good", 0, "no rollout, because no consumer that follows app/ stays up")
 				time.Sleep(5 * time.Second) // a restart takes four
 				c.fencekv("rollout status app/", "", 0, "healthy: 4 of 4")
 			})

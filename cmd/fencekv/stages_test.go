@@ -254,12 +254,12 @@ func TestStagesAdmitInOrder(t *testing.T) {
 		c.have("added=2", "w1")
 		c.have("extra=1", "w2", "w3", "w4", "w5")
 		c.fencekv("get app/a", "", 0, "^new")
-		c.fencekv("rollout status app/", "", 0, `(?s)1 of 5 consumers healthy, 4 waiting.*stage 1 of 3 \(1\)`)
+		c.fencekv("rollout status app/", "", 0, `(?s)1 of 5 consumers healthy, 4 waiting.*stage 1 of 3: 1 of the consumers`)
 		time.Sleep(time.Minute)
 		c.have("a=new", "w1", "w2", "w3")
 		time.Sleep(time.Minute)
 		c.have("a=new", "w1", "w2", "w3", "w4", "w5")
-		j.ends(0, `(?s)1 of 1 admitted consumer healthy, 3 held back, baking.*stage 2 of 3: 50%.*stage 3 of 3: all.*rolled out: 5 of 5`)
+		j.ends(0, `(?s)1 of 1 consumer in this stage healthy, 3 in later stages, baking.*stage 2 of 3: 50%.*stage 3 of 3: all.*rolled out: 5 of 5`)
 	})
 }
 
@@ -288,7 +288,7 @@ func TestCanaryUsesTheChange(t *testing.T) {
 		c.start("overrides", "shared/", "app/")
 		c.start("api1", "shared/", "api/")
 		c.start("api2", "shared/", "api/")
-		c.launch("apply - shared/ --rollout --stages 1 --bake 1m", "a: crash").ends(wire.ExitRollout, "1 of 1 admitted consumer healthy, 1 held back")
+		c.launch("apply - shared/ --rollout --stages 1 --bake 1m", "a: crash").ends(wire.ExitRollout, "1 of 1 consumer in this stage healthy, 1 in later stages")
 		c.victimsAre("w2", "api1")
 	})
 }
@@ -481,7 +481,7 @@ func TestFollowTakesPartInStages(t *testing.T) {
 			}
 		})
 		time.Sleep(time.Second)
-		c.launch(inStages, "a: crash").ends(wire.ExitRollout, "4 held back")
+		c.launch(inStages, "a: crash").ends(wire.ExitRollout, "4 in later stages")
 		c.launch(inStages, "a: new").ends(0, "rolled out: 5 of 5")
 		stop()
 		following.Wait()

@@ -27,8 +27,8 @@ func TestDefaultTakeOverSparesCure(t *testing.T) {
 		j.kill()
 		time.Sleep(30 * time.Second)
 		const next = "{password: new, size: 2}"
-		s.launch("diff - app/"+s.asCI, next).ends(0, "warning: apply would fail now: .*has cured some consumers")
-		s.merge(next, "").ends(wire.ExitUsage, `(?s)has cured some consumers.*fencekv rollout accept .*--take-over`)
+		s.launch("diff - app/"+s.asCI, next).ends(0, "warning: apply would fail now: .*some consumers work only with the change")
+		s.merge(next, "").ends(wire.ExitUsage, `(?s)some consumers work only with the change.*fencekv rollout accept .*--take-over`)
 		s.have("password=new", "w1")
 		s.merge(next, "--unattended").ends(0, "(?s)aborted the stuck rollout.*rolled out: 3 of 3")
 	})
@@ -42,6 +42,6 @@ func TestDefaultTakeOverSparesEarlyCure(t *testing.T) {
 		s.fencekv("rollout accept app/"+s.asCI, "", 0, "")
 		time.Sleep(2 * time.Second)
 		s.killAfter(3*time.Second, "{password: old, size: 1}", "")
-		s.merge("{password: old, size: 2}", "").ends(wire.ExitUsage, "has cured some consumers")
+		s.merge("{password: old, size: 2}", "").ends(wire.ExitUsage, "some consumers work only with the change")
 	})
 }

@@ -126,8 +126,8 @@ func TestTakeOverWithNewChange(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.mergeInOutage("{password: typo, size: 2}")
 		const next = "{password: old, size: 2, more: 1}"
-		s.merge(next, "--unattended=false").ends(wire.ExitUsage, "To let this change replace it, add --take-over")
-		s.merge(next, "--take-over --dry-run").ends(0, "would first abort the stuck rollout of revision \\d+, and then roll out 2 changes")
+		s.merge(next, "--unattended=false").ends(wire.ExitUsage, "To let this change replace that rollout, add --take-over")
+		s.merge(next, "--take-over --dry-run").ends(0, "would first abort the stuck rollout, and then roll out 2 changes")
 		s.have("password=typo", "w1")
 
 		j := s.merge(next, "--take-over")

@@ -125,7 +125,7 @@ func TestTargetAsksBeforeItContinuesLateRollout(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		c.have("extra=2", "w1")
 
-		c.fencekv("rollout status app/", "", wire.ExitRollout, "To continue it: run the same apply again")
+		c.fencekv("rollout status app/", "", wire.ExitRollout, "To continue the rollout: run the same apply again")
 		run(apply+" --yes", 0, "rolled out: 4 of 4")
 	})
 }

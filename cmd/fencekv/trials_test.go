@@ -121,7 +121,7 @@ func TestSuccessorOutlastsLeaderAndPipeline(t *testing.T) {
 		j = c.launch("apply - app/web/ --stages 1 --repeat-trial=false --rollout-timeout 10s", "a: new")
 		time.Sleep(5 * time.Second)
 		stop()
-		j.ends(wire.ExitRollout, "(?s)1 of 1 admitted consumer healthy, 2 held back.*has stopped, so the stage waits.*the rollout failed")
+		j.ends(wire.ExitRollout, "(?s)1 of 1 consumer in this stage healthy, 2 in later stages.*has stopped, so the stage waits.*the rollout failed")
 	})
 }
 

@@ -67,7 +67,7 @@ func TestLeaderIgnoresRestoredRecord(t *testing.T) {
 		s.fencekv("put rollouts/app/@rollout "+string(r.Encode())+asForger, "", 0, "")
 		s.fencekv("put rollouts/app/@rollout damaged"+asForger, "", 0, "")
 		s.fencekv("rollback rollouts/app/@rollout --yes"+s.asAdmin, "", 0, "")
-		s.staysStuck("not as apply has stored it")
+		s.staysStuck("what apply has stored about the rollout was changed")
 	})
 }
 

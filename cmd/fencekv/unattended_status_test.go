@@ -18,7 +18,7 @@ func TestStatusFollowsLeader(t *testing.T) {
 			s.fencekv("rollout status"+s.asCI, "", 0, `(?s)(app/ +continuing on node n\d.*){2}`)
 			s.fencekv("rollout status app/web/"+s.asCI, "", 0, `other rollout +continuing on node n\d`)
 			s.merge("{password: old, size: 3}", "--take-over=false").ends(wire.ExitUsage, `(?s)Nothing was changed.*Nobody has to act.*add --take-over`)
-			watch.ends(0, `(?s)node n\d continues: .*3 of 3 consumers healthy.*ended by +node n\d`)
+			watch.ends(0, `(?s)node n\d continues: .*3 of 3 consumers healthy.*finished by +node n\d`)
 		})
 	})
 	t.Run("bad change", func(t *testing.T) {

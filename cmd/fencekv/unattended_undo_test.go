@@ -21,7 +21,7 @@ func TestLeaderRecordsWhoFailed(t *testing.T) {
 		secret := filepath.Join(s.t.TempDir(), "reader")
 		s.fencekv("access grant reader app/ read"+s.asAdmin, "", 0, "")
 		s.fencekv("access secret reader "+secret+s.asAdmin, "", 0, "")
-		s.fencekv("rollout status app/ --auth-token-file "+secret, "", 0, `rolled-back.*\nended by`)
+		s.fencekv("rollout status app/ --auth-token-file "+secret, "", 0, `rolled-back.*\nundone by`)
 		s.fencekv("history app/password --auth-token-file "+secret, "", 0, `(?m): a consumer has failed with the change$`)
 	})
 }

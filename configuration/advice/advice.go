@@ -32,7 +32,7 @@ func forState(s *wire.RolloutStatus, read Reader) List {
 	var failure List
 	switch {
 	case s.Counts.Refused+s.Counts.Lost > 0:
-		failure = say(wire.AdviceFailed, "Not all consumers work with the current keys")
+		failure = say(wire.AdviceFailed, "Not all consumers work with the newest values")
 	case len(failed) > 0:
 		failure = explainCanary(failed[0])
 	}
@@ -51,11 +51,11 @@ func forState(s *wire.RolloutStatus, read Reader) List {
 	case s.Change != nil && s.Change.State == wire.RolloutStuck:
 		return slices.Concat(
 			say(wire.AdviceStuck, "The change is stuck: %s made no progress for ten minutes", consumers(s.Counts.Lagging)),
-			say(wire.AdviceInspect, "Read the logs of those that are marked as lagging"))
+			say(wire.AdviceInspect, "Read the logs of the consumers that are marked as lagging"))
 	case len(s.Canaries) > 0:
 		// The writes of a second canary are probably harmless.
 		first := slices.DeleteFunc(slices.Clone(s.Canaries), func(c wire.Canary) bool { return c.Second })
-		return slices.Concat(say(wire.AdviceWait, "The others follow when the canary passes"), Released(first))
+		return slices.Concat(say(wire.AdviceWait, "The other consumers get the write when the canary passes"), Released(first))
 	}
 	return nil
 }
@@ -102,7 +102,7 @@ func Refusal(s *wire.RolloutStatus, read Reader) List {
 	}
 	list := slices.Concat(causes(s, read, isToldByCanary), Released(canaries))
 	if len(list) == 0 {
-		return history(s.Prefix)
+		return seeHistory(s.Prefix)
 	}
 	return list
 }
@@ -148,9 +148,9 @@ func describeCause(c wire.Cause) string {
 	}
 	switch {
 	case c.Found:
-		return fmt.Sprintf("%s %s since %s", who, fail, DescribeSuspect(c.Suspects[0]))
+		return fmt.Sprintf("%s %s since a change of %s, made %s", who, fail, c.Suspects[0].Prefix, DescribeOrigin(c.Suspects[0]))
 	case c.Hidden:
-		return fmt.Sprintf("%s of %s %s, and a suspect is hidden. The right read on all their prefixes shows it", who, c.Prefix, fail)
+		return fmt.Sprintf("%s of %s %s, and a possible cause is hidden. To see it, you need the right read on all their layers", who, c.Prefix, fail)
 	}
 	return fmt.Sprintf("%s of %s %s, and the cause is not known", who, c.Prefix, fail)
 }
@@ -159,7 +159,7 @@ func hasWayBack(c wire.Cause) bool { return len(c.Undo) > 0 || c.Rollout != nil 
 
 func aboutToUndo() List { return say(wire.AdviceWait, "The pipeline is about to undo its change") }
 
-func history(prefix string) List {
+func seeHistory(prefix string) List {
 	return show(wire.AdviceInspect, "To find a change to undo", wire.DoHistory, prefix)
 }
 

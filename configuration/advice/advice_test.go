@@ -70,7 +70,7 @@ func TestFailedCanaryBesideRollout(t *testing.T) {
 			t.Errorf("%s: the advice begins with %q, so status would exit with 0", name, code)
 		}
 		text := strings.Join(advice.Lines(plainShell{}, list, strings.Clone), "\n")
-		if !strings.Contains(text, "To return to the released values: fencekv rollback app/ --only 9") {
+		if !strings.Contains(text, "To return to the last good values: fencekv rollback app/ --only 9") {
 			t.Errorf("%s: no rollback in\n%s", name, text)
 		}
 	}

@@ -9,9 +9,9 @@ import (
 )
 
 // AfterLostCanary warns that a write which has killed its canary is not done yet.
-const AfterLostCanary = "After 30 seconds another instance may try the write, so take a bad one back at once"
+const AfterLostCanary = "After 30 seconds another consumer may try the write. If the value is bad, roll it back now"
 
-const toReleased = "To return to the released values"
+const toReleased = "To return to the last good values"
 
 // ForWrite returns the ways out for a write of a key or a prefix that a failing canary holds back.
 func ForWrite(name string, p *wire.WriteProgress) List {
@@ -23,7 +23,7 @@ func ForWrite(name string, p *wire.WriteProgress) List {
 	list := Released(failing)
 	switch {
 	case !strings.HasSuffix(name, "/") && !p.Deleted && !slices.ContainsFunc(failing, isRestored):
-		return append(list, wire.Advice{Code: wire.AdviceForce, Text: "If you are sure that the value is good, give it to all", Action: wire.DoSpread, Key: name})
+		return append(list, wire.Advice{Code: wire.AdviceForce, Text: "If you are sure that the value is good, give it to all consumers", Action: wire.DoSpread, Key: name})
 	case p.State == wire.WriteRefused: // the canaries that block a write fail with other writes, which an accept would spread too
 		return append(list, Accepting(failing)...)
 	}
@@ -53,7 +53,7 @@ func Released(canaries []wire.Canary) (list List) {
 		}
 		isComplete := len(c.Undo)+len(c.UndoKeys) > 0 && c.MoreUndoKeys == 0
 		if !isComplete && c.Prefix != "" {
-			list = append(list, history(c.Prefix)...)
+			list = append(list, seeHistory(c.Prefix)...)
 		}
 	}
 	return distinct(list) // canaries whose writes belong together have the same way back
@@ -61,10 +61,10 @@ func Released(canaries []wire.Canary) (list List) {
 
 // undoKey is for a key whose writes no rollback of its tree takes back.
 func undoKey(k wire.KeyUndo) wire.Advice {
-	a := wire.Advice{Code: wire.AdviceUndo, Text: "To return to the released value", Key: k.Key}
+	a := wire.Advice{Code: wire.AdviceUndo, Text: "To return to the last good value", Key: k.Key}
 	switch {
 	case k.Gone:
-		a.Text = fmt.Sprintf("The store no longer has the released value of %s. Write a good one with fencekv put", k.Key)
+		a.Text = fmt.Sprintf("The store no longer has the last good value of %s. Write a good value with fencekv put", k.Key)
 	case k.Version == 0:
 		a.Action = wire.DoDelete
 	default:
@@ -77,7 +77,7 @@ func undoKey(k wire.KeyUndo) wire.Advice {
 func waiting(canaries []wire.Canary) List {
 	list := Accepting(canaries)
 	if slices.ContainsFunc(canaries, func(c wire.Canary) bool { return c.Failing && !c.Restored }) {
-		return append(list, say(wire.AdviceUrgent, "To give one write to all, such as a kill switch, add --now to put, delete or rollback")...)
+		return append(list, say(wire.AdviceUrgent, "To skip the canary for an urgent write, add --now to put, delete or rollback")...)
 	}
 	return list
 }
@@ -86,10 +86,10 @@ func waiting(canaries []wire.Canary) List {
 func Accepting(canaries []wire.Canary) (list List) {
 	key := onlyKey(canaries)
 	for _, c := range canaries {
-		a := wire.Advice{Code: wire.AdviceRelease, Text: "If you are sure that the values are good, give them to all", Action: wire.DoAccept, Prefix: c.Prefix, Revision: c.Revision}
+		a := wire.Advice{Code: wire.AdviceRelease, Text: "If you are sure that the values are good, give them to all consumers", Action: wire.DoAccept, Prefix: c.Prefix, Revision: c.Revision}
 		switch {
 		case c.Prefix == "":
-			a = wire.Advice{Code: wire.AdviceWait, Text: "The others wait for a change of a prefix that you may not read. Its owner can accept it"}
+			a = wire.Advice{Code: wire.AdviceWait, Text: "The other consumers wait for a change under a prefix that you may not read. The owner of that prefix can accept the change"}
 		case c.Failing:
 			a.Code, a.Key = wire.AdviceForce, key
 		}

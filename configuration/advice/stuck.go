@@ -20,8 +20,8 @@ func Continued(r *wire.Rollout, isBlamed bool) List {
 	}
 	return slices.Concat(
 		say(wire.AdviceWait, "The pipeline is gone. Node %s continues the rollout, and %s", r.ContinuedBy, plan),
-		say(wire.AdviceWait, "Nobody has to act. An abort, an accept or the next job still wins over the node"),
-		show(wire.AdviceInspect, "To follow it", wire.DoWatch, r.Prefix))
+		say(wire.AdviceWait, "Nobody has to act. An abort, an accept or the next job still overrules the node"),
+		show(wire.AdviceInspect, "To follow the rollout", wire.DoWatch, r.Prefix))
 }
 
 func explainStuck(s *wire.RolloutStatus) List {
@@ -32,9 +32,9 @@ func explainStuck(s *wire.RolloutStatus) List {
 	list := say(wire.AdviceStuck, "The rollout is stuck: %s", why)
 	switch r := s.Rollout; {
 	case r.Obstacle != "":
-		return append(list, say(wire.AdviceCaution, "No node continues it, because %s", r.Obstacle)...)
+		return append(list, say(wire.AdviceCaution, "No node continues the rollout, because %s", r.Obstacle)...)
 	case r.Unattended:
-		return append(list, say(wire.AdviceWait, "The leader should continue it. Act only if nothing changes within a minute")...)
+		return append(list, say(wire.AdviceWait, "The leader should continue the rollout. Act only if nothing changes within a minute")...)
 	}
 	return list
 }
@@ -47,7 +47,7 @@ func Stuck(s *wire.RolloutStatus, read Reader) List {
 	case s.HeldBy != s.Prefix: // any apply gets through
 		return ending(s, read)
 	}
-	return append(ending(s, read), say(wire.AdviceRerun, "To replace it with a correction: run apply with the corrected files")...)
+	return append(ending(s, read), say(wire.AdviceRerun, "To replace the change with a correction: run apply with the corrected files")...)
 }
 
 // ending leaves out the abort if that could undo a good change, and heal nobody.
@@ -63,9 +63,9 @@ func ending(s *wire.RolloutStatus, read Reader) List {
 	list := append(Causes(s, read), say(wire.AdviceCaution, "The stuck rollout may be a good change, so find the cause before you abort or accept it")...)
 	switch {
 	case hasSickCanaries(s):
-		return append(list, say(wire.AdviceCaution, "Consumers without the change have just recovered. If those with it still fail in 20 seconds, revert it")...)
+		return append(list, say(wire.AdviceCaution, "Consumers without the change have just recovered. If the consumers with the change still fail in 20 seconds, revert the change")...)
 	case slices.ContainsFunc(s.Causes, func(c wire.Cause) bool { return c.Sick > 0 }):
-		return append(list, say(wire.AdviceCaution, "If consumers still fail their health check after you have mended the cause, the change may be bad too. Then abort it")...)
+		return append(list, say(wire.AdviceCaution, "If consumers still fail their health check after you have mended the cause, the change may be bad too. Then abort the rollout")...)
 	}
 	return list
 }
@@ -74,9 +74,9 @@ func endingWithoutCause(s *wire.RolloutStatus) List {
 	prefix, revision := s.Prefix, s.Rollout.Revision
 	switch {
 	case s.Cures:
-		return append(say(wire.AdviceCaution, "A service has recovered with this change, and an undo may make it sick again"), accept(prefix, revision))
+		return append(say(wire.AdviceCaution, "A service has recovered with this change, and an undo may break that service again"), accept(prefix, revision))
 	case s.FlapsAlone:
-		return append(say(wire.AdviceCaution, "A consumer has failed three health checks with the change, and none without it has"), AbortOnly(prefix, revision)...)
+		return append(say(wire.AdviceCaution, "A consumer has failed three health checks with the change, while the consumers without the change have passed"), AbortOnly(prefix, revision)...)
 	case s.FailingChecks != nil:
 		return append(say(wire.AdviceCaution, "%s has not passed its health check yet, so the change may be bad", s.FailingChecks.Name), AbortOrAccept(prefix, revision)...)
 	}
@@ -87,12 +87,12 @@ func endingWithoutCause(s *wire.RolloutStatus) List {
 func revert(s *wire.RolloutStatus, read Reader) List {
 	list := slices.Concat(
 		causes(s, read, func(c wire.Cause) bool { return isProbablyBad(s, c) }),
-		say(wire.AdviceCaution, "The change is probably bad: the health check fails in %s with it, and passes without it", consumers(s.HeldBack.SickCanaries)),
-		say(wire.AdviceCaution, "The same apply would give it to further consumers. Run that only if the failing machines are broken"))
+		say(wire.AdviceCaution, "The change is probably bad: the health check fails in %s with the change, and passes in the consumers without the change", consumers(s.HeldBack.SickCanaries)),
+		say(wire.AdviceCaution, "The same apply would give the change to further consumers. Run it again only if the failing machines are broken"))
 	if s.Cures {
-		return append(list, say(wire.AdviceCaution, "Another service has recovered with this change, and an undo may make it sick again")...)
+		return append(list, say(wire.AdviceCaution, "Another service has recovered with this change, and an undo may break that service again")...)
 	}
-	return slices.Concat(list, say(wire.AdviceRerun, "To revert it: run apply with the files from before the change"), List{abort(s.Prefix, s.Rollout.Revision)})
+	return slices.Concat(list, say(wire.AdviceRerun, "To revert the change: run apply with the files from before the change"), List{abort(s.Prefix, s.Rollout.Revision)})
 }
 
 // isProbablyBad reports whether a cause only suspects the stuck change of s, although just the consumers with that
@@ -131,7 +131,7 @@ func stuckCause(s *wire.RolloutStatus, r *wire.RolloutRef, read Reader) List {
 	case HasFailedInStages(s):
 		end = AbortOnly
 	}
-	return append(say(wire.AdviceCause, "Its rollout is stuck"), end(r.Prefix, r.Revision)...)
+	return append(say(wire.AdviceCause, "The rollout of that change is stuck"), end(r.Prefix, r.Revision)...)
 }
 
 // rerun is for a stuck rollout that another run may finish.
@@ -141,9 +141,9 @@ func rerun(s *wire.RolloutStatus) List {
 	case u == nil && len(s.Causes) > 0, doOnlyCanariesFail(s):
 		return nil
 	case u == nil, u.Over && !hasSickCanaries(s), u.Case == wire.UntestedRelapse:
-		return say(wire.AdviceRerun, "To continue it: "+again)
+		return say(wire.AdviceRerun, "To continue the rollout: "+again)
 	}
-	return say(wire.AdviceRerun, "To continue it when the consumers work again: "+again)
+	return say(wire.AdviceRerun, "To continue the rollout when the consumers work again: "+again)
 }
 
 // OtherRollout names a stuck rollout above or below the prefix, for which consumers may wait.
@@ -185,7 +185,7 @@ func AbortOrAccept(prefix string, revision uint64) List {
 
 // AbortOnly replaces AbortOrAccept if a stage has failed.
 func AbortOnly(prefix string, revision uint64) List {
-	return append(List{abort(prefix, revision)}, say(wire.AdviceCaution, "Accepting it would give all consumers a change that has failed")...)
+	return append(List{abort(prefix, revision)}, say(wire.AdviceCaution, "Accepting the rollout would give all consumers a change that has failed")...)
 }
 
 func abort(prefix string, revision uint64) wire.Advice {

@@ -6,7 +6,10 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/fencekv/fencekv/configuration/history"
+	"github.com/fencekv/fencekv/configuration/rollouts/records"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -50,16 +53,35 @@ func Lines(c Commander, list List, printable func(string) string) (lines []strin
 	return lines
 }
 
-// DescribeSuspect returns a text such as "revision 7 of app/ by ci, 2026-01-02T03:04:05Z: faster".
-func DescribeSuspect(c wire.SuspectChange) string {
-	text := fmt.Sprintf("revision %d of %s", c.Revision, c.Prefix)
+// DescribeOrigin says when, by whom and why a change was made, as in "3m ago by ci: faster".
+func DescribeOrigin(c wire.SuspectChange) string {
+	text := Ago(c.At)
 	if author := cmp.Or(c.Person.As(c.Author), c.Holder); author != "" {
 		text += " by " + author
 	}
-	if c.Reason == "" {
-		return text + ", " + c.At
+	if reason := history.GivenReason(c.Reason); reason != "" && reason != records.NoAbortReason {
+		text += ": " + reason
 	}
-	return text + ", " + c.At + ": " + c.Reason
+	return text
+}
+
+// Ago returns the age of a time in a response, such as "3m ago". It rounds down, and returns any other text unchanged.
+func Ago(at string) string {
+	then, err := time.Parse(time.RFC3339, at)
+	if err != nil {
+		return at
+	}
+	const day = 24 * time.Hour
+	switch age := max(time.Since(then), 0); { // the leader's clock may be ahead
+	case age < 2*time.Minute:
+		return fmt.Sprintf("%ds ago", age/time.Second)
+	case age < 2*time.Hour:
+		return fmt.Sprintf("%dm ago", age/time.Minute)
+	case age < 2*day:
+		return fmt.Sprintf("%dh ago", age/time.Hour)
+	default:
+		return fmt.Sprintf("%dd ago", age/day)
+	}
 }
 
 // JoinRevisions returns revisions as --only takes them.

@@ -159,7 +159,7 @@ func (l *lister) describe(r *record) (all []canary) {
 
 // describeCanary says how the canary of a trial is doing.
 func (l *lister) describeCanary(n *round, t *trial) wire.Canary {
-	c := wire.Canary{Name: "an earlier instance", State: wire.ConsumerTrying, Failing: t.Failure != nil}
+	c := wire.Canary{Name: "(name unknown)", State: wire.ConsumerTrying, Failing: t.Failure != nil}
 	m, detail := n.canaryOf(t), ""
 	if m != nil {
 		c.Name = m.Name
@@ -174,18 +174,18 @@ func (l *lister) describeCanary(n *round, t *trial) wire.Canary {
 			detail = cmp.Or(m.Reason, m.CheckFailure)
 		}
 	case t.Rests:
-		c.Failure, detail = "has refused the keys", lastRefusal(n.s, n.service().reports()+m.id)
+		c.Failure, detail = "has refused the values", lastRefusal(n.s, n.service().reports()+m.id)
 	case hasBegun && m.Sick:
 		c.Failure, detail = sickness, strings.TrimPrefix(m.Reason, sickness+": ")
 	case hasBegun && m.refusesValues():
-		c.Failure, detail = "refuses the keys", m.Reason
+		c.Failure, detail = "refuses the values", m.Reason
 	case hasBegun && m.fails():
 		c.Failure, detail = "has not passed its health check yet", m.CheckFailure
 	case !hasBegun && t.Failure == nil:
 		c.State = wire.ConsumerWaiting
 	}
 	if c.Failing && c.Failure == "" {
-		c.Failure = "has yet to pass with keys that have failed before"
+		c.Failure = "has yet to pass with values that have failed before"
 	}
 	c.Failing = c.Failure != ""
 	hasRefused := hasBegun && m.State == wire.ConsumerRefused

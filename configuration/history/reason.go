@@ -3,6 +3,7 @@ package history
 import (
 	"regexp"
 	"strconv"
+	"strings"
 )
 
 // RollbackKind says how a rollback has named what it takes back.
@@ -30,6 +31,11 @@ func ParseReason(reason string) (kind RollbackKind, number uint64) {
 		return NoRollback, 0
 	}
 	return RollbackKind(found[1]), number
+}
+
+// GivenReason returns a reason without the words that a rollback puts before it.
+func GivenReason(reason string) string {
+	return strings.TrimSpace(reasonOfRollback.ReplaceAllString(reason, ""))
 }
 
 // IsKeyRollback reports whether the reason of a key's version says that it brings back an earlier one.

@@ -379,7 +379,7 @@ func findObstacle(s *fsm.State, prefix string, all []judged) string {
 	case s.Level() < fsm.Level4:
 		return "the level of the cluster is too low. Run fencekv upgrade finalize"
 	case s.Settings().History == 0 && !hasRetention(s, prefix):
-		return "the store keeps no previous values, which consumers need until they are admitted. Give the prefix a retention"
+		return "the store keeps no previous values, which consumers need until their stage begins. Give the prefix a retention"
 	case len(names) > 1:
 		return fmt.Sprintf("%s and %d more would take the change at once. %s", slices.Min(names), len(names)-1, advice)
 	case len(names) == 1:

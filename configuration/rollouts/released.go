@@ -7,7 +7,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-const whyNoWayBack = "the keys must go back one by one, as the status of their prefix says"
+const whyNoWayBack = "each key needs its own command, which the status of its prefix shows"
 
 // AdviseReleased replaces the advice of each cause that is about a failed canary. A comparison of reports can only
 // guess which values have worked, and the canary's record knows it.

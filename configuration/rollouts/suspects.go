@@ -12,23 +12,23 @@ import (
 // Why no undo is advised.
 const (
 	whyHidden       = "you may not read all prefixes that the consumers follow"
-	whyNeverHealthy = "the service has never been healthy, so no good keys are known"
+	whyNeverHealthy = "the service has never been healthy, so no good values are known"
 	whyNeverStable  = "no earlier values are known to be good. The service's log may show why it crashes"
-	whySameKeys     = "the service was healthy with the same keys"
-	whyOneInstance  = "only one instance has crashed so far, which may have other reasons"
-	whyBeganBefore  = "the crashes began before that change"
-	whyForgotten    = "the store no longer knows the keys with which the service was healthy"
-	whyRestored     = "the store was restored at %s, which may have brought back old values. If so, write the current ones again"
+	whySameKeys     = "the service was healthy with the same values"
+	whyOneInstance  = "only one consumer has crashed so far, which may have other reasons"
+	whyBeganBefore  = "the crashes began before the suspected change"
+	whyForgotten    = "the store no longer has the values with which the service was healthy"
+	whyRestored     = "the store was restored at %s, which may have brought back old values. If so, write the correct values again"
 	whyLeased       = "keys that expire have changed too, and may be the cause"
 	whyAmbiguous    = "any of %d changes may be the cause"
 	whyTooMany      = "too many consumers fail in different ways"
 	whyRewritten    = "a later change has written the same keys"
 	whyRollback     = "the change is a rollback itself"
 	whyTooWide      = "a rollback would undo other changes, too"
-	whyHeldBack     = "all consumers would get a value that stages were holding back. Write a correct one instead"
-	whyCure         = "the service has recovered with that change, and an undo may make all its consumers sick again"
+	whyHeldBack     = "all consumers would get a value that has not passed its stages. Write a correct value instead"
+	whyCure         = "the service has recovered with that change, and an undo may break all its consumers again"
 	whyLateSickness = "the consumers were healthy with the suspected change at first, so the cause may also be an outage"
-	whySickBefore   = "the consumers were sick before the suspected change, so nothing shows whether it is good or bad"
+	whySickBefore   = "the consumers already failed their health check before the suspected change, so nothing shows whether the change is good or bad"
 )
 
 var sinceRestore = &comparison{doubt: whyRestored}

@@ -102,15 +102,15 @@ func (r *Live) findObstacle(s *fsm.State, prefix string, now time.Time) string {
 	_, restore := s.Floor()
 	switch {
 	case !r.IsSteerable(r.Unattended), !r.HasOldValues(), r.isBroughtBack(s, prefix):
-		return "its record is not as apply has stored it"
+		return "what apply has stored about the rollout was changed or is incomplete"
 	case r.Value.Person != "":
-		return "a person who has signed in has started it"
+		return "a person who had signed in ran apply"
 	case now.Sub(time.UnixMilli(r.Value.WallMs)) >= MaxRecordAge:
-		return "its record is more than a day old"
+		return "the rollout has made no step for a day"
 	case s.CheckAccess(who, r.needs(prefix)...) != "", s.CreatedAt(who.Principal) > r.Value.Revision:
-		return "the principal that has stored its record is disabled or revoked, or lacks a right"
+		return "the principal that ran apply is disabled or revoked, or lacks a right"
 	case restore != nil && restore.Revision > r.Revision:
-		return "its keys have been restored since its change"
+		return "the store has been restored since the change"
 	}
 	return ""
 }
@@ -142,8 +142,8 @@ func (r *Live) needs(prefix string) []fsm.Need {
 }
 
 var whyLeft = map[string]string{
-	records.LeftForCheck:   "a node can't run its --check",
-	records.LeftForRefusal: "the store has refused a write of the node that continued it",
+	records.LeftForCheck:   "a node can't run the --check of apply",
+	records.LeftForRefusal: "the store has refused a write of the node that continued the rollout",
 }
 
 // describeUnattended adds to w what the leader will do with an unfinished rollout.

@@ -8,9 +8,9 @@ import (
 
 // whyUntested has wire.Untested.Why for each case. A stuck rollout keeps its case, so each clause must stay true.
 var whyUntested = map[string]string{
-	wire.UntestedOutage:  "a service was sick before the change, and stayed sick with it",
+	wire.UntestedOutage:  "a service failed its health check both before and after the change",
 	wire.UntestedEarlier: "the consumers that could try the change failed for other reasons",
-	wire.UntestedRelapse: "a consumer got sick after its service had recovered with the change",
+	wire.UntestedRelapse: "a service recovered with the change, and then one of its consumers failed again",
 }
 
 // UntestedCase returns the wire.Untested.Case for a pipeline that stops without an undo. s is its last status.

@@ -267,23 +267,23 @@ func (w *spread) summarize(p *wire.WriteProgress, consumers []receiver) string {
 	var text string
 	switch {
 	case p.Consumers == 1 && p.Have == 1:
-		text = "The only consumer has it."
+		text = "The only consumer has the write."
 	case p.Consumers == 1:
-		text = "The only consumer lacks it."
+		text = "The only consumer lacks the write."
 	case p.Have == p.Consumers:
-		text = fmt.Sprintf("All %d consumers have it.", p.Consumers)
+		text = fmt.Sprintf("All %d consumers have the write.", p.Consumers)
 	case p.Have == 1:
-		text = fmt.Sprintf("1 of %d consumers has it.", p.Consumers)
+		text = fmt.Sprintf("1 of %d consumers has the write.", p.Consumers)
 	default:
-		text = fmt.Sprintf("%d of %d consumers have it.", p.Have, p.Consumers)
+		text = fmt.Sprintf("%d of %d consumers have the write.", p.Have, p.Consumers)
 	}
 	if p.State == wire.WriteBlocked && len(p.Canaries) > 0 {
-		text += " Nobody else tries it, because of earlier writes."
+		text += " No further consumer tries the write, because canaries have failed with earlier writes."
 	}
 	for _, c := range firstOf(p.Canaries, 2) {
-		does := "tries it"
+		does := "is trying the write"
 		if c.State == wire.ConsumerWaiting {
-			does = "is about to try it"
+			does = "is about to try the write"
 		}
 		text += fmt.Sprintf(" The canary %s %s.", c.Name, strings.TrimSuffix(cmp.Or(c.Failure, does), "."))
 	}
@@ -306,7 +306,7 @@ func (w *spread) failureOf(c receiver) string {
 	case c.end != running:
 		failure, detail = "has ended before it was healthy", cmp.Or(c.Reason, c.CheckFailure)
 	case c.rejects():
-		failure, detail = "refuses the keys", c.Reason
+		failure, detail = "refuses the values", c.Reason
 	case c.failsCheck() && c.Sick:
 		failure, detail = sickness, strings.TrimPrefix(c.Reason, sickness+": ")
 	case c.failsCheck():

@@ -32,49 +32,49 @@ func TestWriteProgress(t *testing.T) {
 		summary  string
 	}{
 		"without consumers":   {"put cfg/job/a=it", nil, wire.WriteUnwatched, "No consumer reports that it follows this write."},
-		"not healthy yet":     {"put cfg/web/a=it; healthy web1; trying web2", nil, wire.WriteSpreading, "1 of 2 consumers has it."},
-		"other services":      {"put cfg/web/a=it; healthy web1 web2", nil, wire.WriteArrived, "All 2 consumers have it."},
-		"one has stopped":     {"put cfg/web/a=it; healthy web1; stop web2", nil, wire.WriteArrived, "The only consumer has it."},
-		"a deployment's kill": {"put cfg/web/a=it; healthy web1; trying web2; exit web2", nil, wire.WriteArrived, "The only consumer has it."},
+		"not healthy yet":     {"put cfg/web/a=it; healthy web1; trying web2", nil, wire.WriteSpreading, "1 of 2 consumers has the write."},
+		"other services":      {"put cfg/web/a=it; healthy web1 web2", nil, wire.WriteArrived, "All 2 consumers have the write."},
+		"one has stopped":     {"put cfg/web/a=it; healthy web1; stop web2", nil, wire.WriteArrived, "The only consumer has the write."},
+		"a deployment's kill": {"put cfg/web/a=it; healthy web1; trying web2; exit web2", nil, wire.WriteArrived, "The only consumer has the write."},
 		"held back": {
 			`x: put cfg/web/a=it; put cfg/web/b=1; healthy web1; healthy web2 {"held":[$x],"runningHeld":[$x]}`,
-			nil, wire.WriteSpreading, "1 of 2 consumers has it.",
+			nil, wire.WriteSpreading, "1 of 2 consumers has the write.",
 		},
 		"replaced": {
 			`x: put cfg/web/a=it; put cfg/web/a=later; healthy web1 web2 {"held":[$x],"runningHeld":[$x]}`,
-			nil, wire.WriteArrived, "All 2 consumers have it.",
+			nil, wire.WriteArrived, "All 2 consumers have the write.",
 		},
 		"a first failed check": {
 			"put cfg/web/a=it; healthy web1; trying web2" + failing,
-			nil, wire.WriteSpreading, "1 of 2 consumers has it. web2 has not passed its health check yet: 503.",
+			nil, wire.WriteSpreading, "1 of 2 consumers has the write. web2 has not passed its health check yet: 503.",
 		},
 		"urgent, and a check fails": {
 			"put cfg/web/a=it" + urgent + "; healthy web1; trying web2" + failing,
-			nil, wire.WriteArrived, "All 2 consumers have it. web2 has not passed its health check yet: 503.",
+			nil, wire.WriteArrived, "All 2 consumers have the write. web2 has not passed its health check yet: 503.",
 		},
 		"urgent and deadly": {
 			"put cfg/web/a=it" + urgent + "; trying web1 web2; exit web1 web2",
-			nil, wire.WriteBlocked, "0 of 2 consumers have it. web1 has ended before it was healthy.",
+			nil, wire.WriteBlocked, "0 of 2 consumers have the write. web1 has ended before it was healthy.",
 		},
 		"its canary refuses": {
 			"put cfg/web/a=it; refused web1",
 			[]canary{{"web1", wire.ConsumerRefused, false, []string{"it"}}},
-			wire.WriteRefused, "0 of 2 consumers have it. The canary web1 fails.",
+			wire.WriteRefused, "0 of 2 consumers have the write. The canary web1 fails.",
 		},
 		"a correction that is not tried yet": {
 			"put cfg/web/a=bad; refused web1; put cfg/web/a=it",
 			[]canary{{"web1", wire.ConsumerRefused, false, []string{"bad", "it"}}},
-			wire.WriteSpreading, "0 of 2 consumers have it. The canary web1 tries it.",
+			wire.WriteSpreading, "0 of 2 consumers have the write. The canary web1 is trying the write.",
 		},
 		"a correction that is bad too": {
 			"put cfg/web/a=bad; refused web1; put cfg/web/a=it; refused web1",
 			[]canary{{"web1", wire.ConsumerRefused, false, []string{"bad", "it"}}},
-			wire.WriteRefused, "0 of 2 consumers have it. The canary web1 fails.",
+			wire.WriteRefused, "0 of 2 consumers have the write. The canary web1 fails.",
 		},
 		"two canaries fail with other writes": {
 			"put cfg/web/a=bad; refused web1; put cfg/web/a=worse; refused web2; put cfg/web/a=it",
 			[]canary{{"web2", wire.ConsumerRefused, true, []string{"worse"}}},
-			wire.WriteBlocked, "0 of 2 consumers have it. Nobody else tries it, because of earlier writes. The canary web2 fails.",
+			wire.WriteBlocked, "0 of 2 consumers have the write. No further consumer tries the write, because canaries have failed with earlier writes. The canary web2 fails.",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

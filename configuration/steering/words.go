@@ -82,7 +82,7 @@ func describeFlapping(f *wire.Flapping) string {
 	if f == nil {
 		return ""
 	}
-	text := f.Name + " has failed three health checks with the change, and no consumer without it has"
+	text := f.Name + " has failed three health checks with the change, while the consumers without the change have passed"
 	if f.CheckFailure == "" {
 		return text
 	}

@@ -58,6 +58,19 @@ var breaks = []intendedBreak{
 		}},
 	},
 	{
+		changelog: "Read the text that `rollout status` or `apply` prints",
+		edits: []edit{
+			{"docs/how-to/bad-change.md", "suspect      revision … of shop/ by dev, … quick fix", "cause        shop/timeout, written … ago by dev: quick fix"},
+			{"docs/configure/files.md", "because no instance reports", "because no consumer reports"},
+			{"examples/migrate/consul.md", "because no instance reports", "because no consumer reports"},
+			{"test/system/company_test.go", ": one instance of each service", ": one consumer of each service"},
+			{"test/system/company_test.go", "admitted consumers healthy, 3 held back", "consumers in this stage healthy, 3 in later stages"},
+			{"test/system/howto_test.go", ": one instance of each service", ": one consumer of each service"},
+			{"test/system/howto_test.go", "admitted consumer healthy, 1 held back", "consumer in this stage healthy, 1 in later stages"},
+			{"test/system/releases_page_test.go", ": one instance of each service", ": one consumer of each service"},
+		},
+	},
+	{
 		changelog: "Read `skipsIdleBakes`",
 		names:     []string{"json skipsIdleBakes"},
 	},

@@ -117,7 +117,7 @@ func useUnattended(d *desk) {
 		recorded, err := time.Parse(time.RFC3339, r.At)
 		check(d.t, err)
 		if time.Since(recorded) >= rollouts.MaxRecordAge {
-			return r.ContinuedBy == "" && r.Obstacle == "its record is more than a day old"
+			return r.ContinuedBy == "" && r.Obstacle == "the rollout has made no step for a day"
 		}
 		return r.ContinuedBy != ""
 	})

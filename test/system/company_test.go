@@ -20,7 +20,7 @@ const environmentsPromises = `
 $ sed -i.bak 's/timeout: 10/timeout: 0/' environments/prod.yaml
 $ fencekv apply prod.target.yaml   # fails
 …
-stage 1 of 3: one instance of each service
+stage 1 of 3: one consumer of each service
 fencekv: the rollout failed: … refused the values: …
 the old values are back in the store
 rolled back: 6 of 6 consumers healthy
@@ -83,8 +83,8 @@ $ sed -i s/sandbox/sandbox2/ environments/staging.yaml
 $ sed -i 's/timeout: 10/timeout: 20/' environments/prod.yaml
 $ ./pipeline.sh stage 'Both files' && become release && BAKE=1s ./pipeline.sh release $'Both\n\nfiles'
 …
-stage 1 of 3: one instance of each service
-3 of 3 admitted consumers healthy, 3 held back, baking for 1s
+stage 1 of 3: one consumer of each service
+3 of 3 consumers in this stage healthy, 3 in later stages, baking for 1s
 …
 rolled out: 6 of 6 consumers healthy
 $ grep -h timeout=20 demo/run/prod-*-2.log; tail -n 1 demo/run/staging-api-1.log

@@ -46,8 +46,8 @@ update shop/timeout (v3 -> shop.yaml:1)
 plan: 0 to add, 1 to update, 0 to delete
 1 change applied
 warning: if this job dies, its rollout may stay stuck, because the leader can't run --check
-stage 1 of 3: one instance of each service
-1 of 1 admitted consumer healthy, 1 held back, baking for 1s
+stage 1 of 3: one consumer of each service
+1 of 1 consumer in this stage healthy, 1 in later stages, baking for 1s
 with the change: web…
 …
 2 of 2 affected consumers healthy, baking for 1s

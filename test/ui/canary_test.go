@@ -26,7 +26,7 @@ func TestCanaryOfAWrite(t *testing.T) {
 	service.report(canary)
 
 	const waiting = "2 other consumers wait with their previous values."
-	const takeBack = "To return to the released values"
+	const takeBack = "To return to the last good values"
 	const keys = "Keys: app/billing/pool, app/billing/workers"
 	const failed = "A change of app/billing/ has failed at its canary"
 	accept := fmt.Sprintf("fencekv rollout accept --revision %d app/billing/", bad)
@@ -80,7 +80,7 @@ func TestCanaryIsRolledBack(t *testing.T) {
 	commit(t, n.Client, "app/", "Another try", map[string]string{"workers": "-1"})
 
 	p := open(t, n.URL+"/ui/")
-	p.see("1 thing needs attention", "tries later writes without the failed ones, and refuses the keys: ", "too <b>few</b> workers")
+	p.see("1 thing needs attention", "tries later writes without the failed writes, and refuses the values: ", "too <b>few</b> workers")
 	p.checkLooks("overview-second-canary")
 	if buttons := eval[int](p, `document.querySelectorAll(".findings [aria-label^='Roll back']").length`); buttons != 1 {
 		t.Errorf("the page offers %d rollbacks, want 1:\n%s", buttons, p.text())

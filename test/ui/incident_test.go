@@ -55,10 +55,10 @@ func TestFailedStageWithPasswords(t *testing.T) {
 	p, prints := startIncident(t)
 	prints(`echo 'mode: leaky' | fencekv apply - cfg/web/ --unattended=false --repeat-trial=false --stages 1 --bake 1h --reason tuning >pipeline.log 2>&1 &
 		shows 'baking'; kill -KILL $!; fencekv locks revoke cfg/web/ --yes; touch crash; shows ' restarted'`, "")
-	prints("status", `(?s)0 of 3 consumers.*need the right read on(.*held back +before \d+){2}.*To undo it: fencekv rollout abort cfg/web/`)
+	prints("status", `(?s)0 of 3 consumers.*need the right read on(.*held back +cfg/web/mode \(\d+s ago\)){2}.*To undo it: fencekv rollout abort cfg/web/`)
 	p.visit("#/keys?key=cfg/web/")
-	p.see("1 lost · 2 waiting", "Caused by this change of cfg/web/: tuning", "has the values before revision", "you need the right “read”")
-	p.seeNo("last healthy with")
+	p.see("1 lost · 2 waiting", "Caused by this change of cfg/web/: tuning", "has earlier values", "you need the right “read”")
+	p.seeNo("has the newest values")
 	p.checkLooks("rollout-held-back")
 	p.press("Abort")
 	p.save("Abort", "it crashes")

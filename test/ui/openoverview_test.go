@@ -13,10 +13,10 @@ import (
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
-// findingsText is the text of the Overview's findings and their headings, without times and revisions.
+// findingsText is the text of the Overview's findings and their headings, without times and ages.
 const findingsText = `[...document.querySelectorAll("section:not(.attention, .recent) > h2, .findings > li")]
 	.map((e) => e.innerText).join("\n").replace(/\n+/g, "\n")
-	.replace(/(\w+ \d+, )?\d\d:\d\d:\d\d/g, "TIME").replace(/revision \S+/g, "revision N")`
+	.replace(/(\w+ \d+, )?\d\d:\d\d:\d\d/g, "TIME").replace(/just now|\d[^\n·]* ago/g, "AGE")`
 
 // seeFindings waits until the Overview has exactly these lines, and checks that a redraw keeps them.
 func (p *tab) seeFindings(lines ...string) {
@@ -99,7 +99,7 @@ func TestOverviewThroughIncident(t *testing.T) {
 	canary := wire.ConsumerReport{Name: "web-1", State: wire.ConsumerTrying, Revision: change, Running: good}
 	service.report(canary)
 	const (
-		lastChange = "Last change: More workers\nadmin · TIME · revision N"
+		lastChange = "Last change: More workers\nadmin · AGE"
 		counts     = "Consumers: 1 trying · 1 waiting (1 works with the previous values)"
 		notPassed  = "web-1 has not passed its health check with the new values yet: (hidden)"
 		needsRight = "To see why, you need the right “read” on rollouts/."
@@ -113,18 +113,18 @@ func TestOverviewThroughIncident(t *testing.T) {
 
 	killPipeline()
 	const died = "The rollout is stuck: its pipeline has ended, or lost its lock."
-	const correct = "To replace it with a correction: run apply with the corrected files."
+	const correct = "To replace the change with a correction: run apply with the corrected files."
 	p.seeFindings("Stuck", "The rollout of app/billing/ is stuck", notPassed, needsRight, died,
 		"web-1 has not passed its health check yet, so the change may be bad.", "To undo it: abort the rollout of app/billing/.",
-		correct, "To continue it: run the same apply again.",
+		correct, "To continue the rollout: run the same apply again.",
 		lastChange, counts, "Abort")
 
 	canary.State, canary.Sick, canary.Failed = wire.ConsumerRefused, true, change
 	canary.Reason, canary.CheckFailure = "fails its health check: status 503", ""
 	service.report(canary)
 	p.seeFindings("Unhealthy", "web-1 fails its health check after a change of app/billing/", needsRight,
-		"Caused by this change of app/billing/: More workers", "admin · TIME · revision N", died,
-		correct, "To undo it: abort the rollout of app/billing/.", "Accepting it would give all consumers a change that has failed.", "Abort")
+		"Caused by this change of app/billing/: More workers", "admin · AGE", died,
+		correct, "To undo it: abort the rollout of app/billing/.", "Accepting the rollout would give all consumers a change that has failed.", "Abort")
 
 	p.press("Abort")
 	p.see("counts as a hotfix")

@@ -161,7 +161,7 @@ func TestUntestedRollout(t *testing.T) {
 			`{"name":%q,"prefixes":["app/"],"state":%q,"revision":%d,"running":%d,"checkFailure":"status <b>503</b>"}`, name, state, change, previous))
 	}
 
-	const why, wayOn = "its change is untested, because a service was sick before the change", "To continue it: run the same apply again"
+	const why, wayOn = "its change is untested, because a service failed its health check both before and after the change", "To continue the rollout: run the same apply again"
 	p := open(t, n.URL+"/ui/#/overview")
 	p.see("Untested", why, "web-2 has not passed its health check yet, so the change may be bad", wayOn)
 	p.checkLooks("overview-untested")

@@ -96,30 +96,30 @@ func TestOnlyCanariesFail(t *testing.T) {
 	t.Parallel()
 	afterOutage := func(isLasting bool) *wire.RolloutStatus {
 		s := withSickCanary(stuckInFirstStage())
-		s.Counts.Unrelated, s.Causes[0].NoUndo = 1, "the consumers were sick before the suspected change"
-		s.Untested = &wire.Untested{Case: wire.UntestedOutage, Why: "a service was sick before the change, and stayed sick with it", Over: true}
+		s.Counts.Unrelated, s.Causes[0].NoUndo = 1, "the consumers already failed their health check before the suspected change"
+		s.Untested = &wire.Untested{Case: wire.UntestedOutage, Why: "a service failed its health check both before and after the change", Over: true}
 		s.HeldBack.SickCanaries, s.HeldBack.Lasting = 1, isLasting
 		return s
 	}
 	node := newStagedStatus(t, afterOutage(false))
 	p := open(t, node.url+"/ui/#/overview")
 	p.hurry()
-	p.see("If those with it still fail in 20 seconds, revert it.", "To continue it when the consumers work again", "No undo is advised")
+	p.see("If the consumers with the change still fail in 20 seconds, revert the change.", "To continue the rollout when the consumers work again", "No undo is advised")
 	p.seeNo("Accept")
 	p.checkLooks("overview-recovering")
 
 	node.status.Store(afterOutage(true))
 	advisesRevert := func(picture string) {
 		t.Helper()
-		p.see("The change is probably bad", "To revert it: run apply with the files from before the change", "1 refused · 2 waiting (2 work with the previous values)", "Abort")
-		for _, wrong := range []string{"To continue it", "No undo is advised", "Accept"} {
+		p.see("The change is probably bad", "To revert the change: run apply with the files from before the change", "1 refused · 2 waiting (2 work with the previous values)", "Abort")
+		for _, wrong := range []string{"To continue the rollout", "No undo is advised", "Accept"} {
 			p.seeNo(wrong)
 		}
 		p.checkLooks(picture)
 	}
 	advisesRevert("overview-canaries")
 	p.visit("#/keys?key=app/")
-	p.see("has revision 9")
+	p.see("has the newest values")
 	advisesRevert("rollout-canaries")
 }
 
@@ -134,7 +134,7 @@ func TestNodeContinuesRollout(t *testing.T) {
 	node := newStagedStatus(t, unattended(""))
 	p := open(t, node.url+"/ui/#/overview")
 	p.hurry()
-	p.see("1 thing needs attention", "The leader should continue it")
+	p.see("1 thing needs attention", "The leader should continue the rollout")
 	p.checkLooks("overview-awaits-node")
 
 	node.status.Store(unattended("n2"))
@@ -157,7 +157,7 @@ func TestNodeContinuesRollout(t *testing.T) {
 	refused := stuckInFirstStage()
 	refused.Rollout.Obstacle = "its record is too old"
 	node.status.Store(refused)
-	p.see("No node continues it, because its record is too old", "run the same apply again")
+	p.see("No node continues the rollout, because its record is too old", "run the same apply again")
 	p.checkLooks("rollout-obstacle")
 
 	for phase, want := range map[string]string{wire.PhaseDone: "was finished by node n2", wire.PhaseRolledBack: "was undone by node n2"} {

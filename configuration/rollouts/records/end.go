@@ -36,6 +36,10 @@ func (r *Record) Accept(by Ender) {
 	r.sign(by)
 }
 
+// NoAbortReason is the Failure of a rollout that somebody has aborted without giving a reason. It is stored, so keep
+// its words.
+const NoAbortReason = "it was aborted"
+
 // Abort takes the change back. A running pipeline yields to it. Store it together with the old values.
 func (r *Record) Abort(by Ender, reason string) {
 	r.end(wire.PhaseRolledBack)

@@ -26,9 +26,9 @@ func ApplyCommand(a *cli.App) *cobra.Command {
 		Long: `Write configuration from files to the keys under a prefix, in one transaction.
 The command diff shows the changes without making them.
 
-If instances follow the prefix, apply tries the change on one of each service
-for a minute, then on a quarter, then on all, and undoes it if one fails. It
-refuses to revert a hotfix, and refuses a file that looks broken.
+If consumers follow the prefix, apply tries the change for a minute on one
+consumer of each service, then on a quarter, then on all. If a consumer fails,
+apply undoes the change. It refuses to revert a hotfix or apply a broken file.
 
 TARGET is a YAML file that names the files, their prefix and the rollout. It
 deletes the keys that the files lack, see docs/configure/files.md. With FILE

@@ -78,7 +78,7 @@ func (in *input) open(a *cli.App, cmd *cobra.Command, args []string, f *plans.Fl
 		fmt.Fprintf(a.Stderr, "prefix    %s\ncluster   %s\nstrategy  %s\n\n", term.Printable(in.prefix()), a.Flags.DescribeCluster(), strategy)
 	}
 	if r.DropsStages() {
-		cli.Notef(a, "warning: --stages is empty, so all instances get the change at once\n")
+		cli.Notef(a, "warning: --stages is empty, so all consumers get the change at once\n")
 	}
 	if len(overruled) > 0 {
 		cli.Notef(a, "warning: the plan was reviewed with another strategy. The command line overrules it with --%s\n", strings.Join(overruled, ", --"))

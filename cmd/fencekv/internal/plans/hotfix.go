@@ -198,10 +198,10 @@ func (p *Plan) refuseHotfixes(a *cli.App, f *Flags, refused []*hotfix) error {
 	}
 	lines = append(lines, "To keep a hotfix, put its value into the file, or make the same delete there.")
 	if commands != nil {
-		lines = slices.Concat(lines, []string{"To end it at once, without stages or a bake, roll it back:"}, commands)
+		lines = slices.Concat(lines, []string{"To end the hotfix at once, without stages or a bake, roll it back:"}, commands)
 	}
 	if flags != nil {
-		lines = append(lines, "To let the plan replace it, "+pass+":", "  "+strings.Join(flags, " "))
+		lines = append(lines, "To let the plan replace the hotfix, "+pass+":", "  "+strings.Join(flags, " "))
 	}
 	switch {
 	case f.IsImport && len(refused) > namedHotfixes:

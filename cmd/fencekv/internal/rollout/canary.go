@@ -20,7 +20,7 @@ func describeCanary(c wire.Canary) string {
 	if c.Restored {
 		keys = "the restored keys"
 	} else if c.Second {
-		keys = "later writes, without the failed ones"
+		keys = "later writes, without the failed writes"
 	}
 	switch {
 	case c.Failing:
@@ -41,7 +41,7 @@ func describeCanary(c wire.Canary) string {
 
 func canaryRows(all []wire.Canary) (rows [][]string) {
 	for _, c := range all {
-		rows = append(rows, []string{term.Mark(c.Second, "second ") + "canary", describeCanary(c)}, []string{"its keys", describeKeys(c)})
+		rows = append(rows, []string{term.Mark(c.Second, "second ") + "canary", describeCanary(c)}, []string{"canary tries", describeKeys(c)})
 	}
 	return rows
 }
@@ -81,7 +81,7 @@ func acceptWrites(ctx context.Context, a *cli.App, c *cli.Caller, prefix string,
 		revision = max(revision, canary.Revision)
 	}
 	worst := awaited[0] // those that fail come first
-	effect := "The canary " + term.Printable(describeCanary(worst)) + ". If you accept, all get the values of the canary, although it has not passed."
+	effect := "The canary " + term.Printable(describeCanary(worst)) + ". If you accept, all consumers get the values of the canary, which has not passed."
 	if err := cli.Confirm(ctx, a, effect, "Give these values to all consumers?"); err != nil {
 		return err
 	}

@@ -146,7 +146,7 @@ If a consumer has failed during a rollout in stages, or a write waits for a
 failing canary beside the rollout, accept needs --revision.
 
 Without such a rollout, or with the --revision that status names, accept
-releases the consumers that wait for the canary of a write or a restore. That
+gives all consumers the write or the restore that waits for a canary. That
 needs the rights read,write,rollout. It asks first, so scripts must pass --yes.
 The next write has a canary again.`,
 		Example:           "  fencekv rollout accept app/web/",

@@ -23,8 +23,8 @@ see fencekv rollout status. Writes of single keys pass meanwhile. If a consumer
 refuses the change, or after Ctrl-C, apply writes the old values back and exits
 with 9. Keys that somebody has written since keep their values. It also exits
 with 9 after fencekv rollout abort. It exits with 9 and undoes nothing if
-earlier failures keep consumers from testing the change, or if one gets sick
-after the change has cured its service.
+earlier failures keep consumers from testing the change, or if a service has
+recovered with the change and then one of its consumers fails again.
 
 If a change can't be rolled out, apply says why, and writes it without stages or
 without a rollout. With a target, --rollout, --check or --min-consumers, it
@@ -76,7 +76,7 @@ func (r *Flags) Define(cmd *cobra.Command) {
 	flags.DurationVar(&r.bake, "bake", time.Minute, "keep watching each stage for this time after its consumers are healthy")
 	flags.DurationVar(&r.timeout, "rollout-timeout", 10*time.Minute, "undo the change if no further consumer becomes healthy for this time")
 	flags.IntVar(&r.consumers, "min-consumers", 1, "refuse the change unless this `number` of consumers report")
-	flags.BoolVar(&r.takesOver, TakeOverFlag, false, "let a new change abort a stuck rollout without a question, even one that has cured consumers")
+	flags.BoolVar(&r.takesOver, TakeOverFlag, false, "let a new change abort a stuck rollout without a question, even if consumers work only with its change")
 	flags.BoolVar(&r.unattended, UnattendedFlag, true, "let the leader finish or undo the rollout if this command dies, and replace a stuck one")
 }
 

@@ -79,9 +79,9 @@ func checkInstances(ctx context.Context, c *cli.Caller, s *wire.RolloutStatus) e
 			return err
 		}
 	}
-	why := fmt.Sprintf("no instance that follows %s stays up", term.Printable(s.Prefix))
+	why := fmt.Sprintf("no consumer that follows %s stays up", term.Printable(s.Prefix))
 	if isUnwatched(s) {
-		why = fmt.Sprintf("no instance reports that it follows %s", term.Printable(s.Prefix))
+		why = fmt.Sprintf("no consumer reports that it follows %s", term.Printable(s.Prefix))
 	}
 	return hinder(why, errors.New(why))
 }

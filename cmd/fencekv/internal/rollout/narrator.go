@@ -111,9 +111,9 @@ func (n *narrator) tellOfEnd(ctx context.Context, s *wire.RolloutStatus) {
 	case records.StageIsFilled:
 		n.describeAudience(ctx, s)
 	case records.StageIsIdle:
-		fmt.Fprintf(n.app.Stderr, "%s. This stage adds no instance, so it needs no bake\n", n.describeForScreen(s))
+		fmt.Fprintln(n.app.Stderr, "this stage adds no consumer, so it needs no bake")
 	case records.StagesHurt:
-		fmt.Fprintln(n.app.Stderr, "the change has cured its canaries, and all other instances stay sick without it, so they get it now")
+		cli.Notef(n.app, "the canaries have recovered with the change, and the other consumers still fail, so all get the change now\n")
 	}
 }
 
@@ -169,7 +169,7 @@ func (n *narrator) tellOfAdmissions(ctx context.Context, s *wire.RolloutStatus) 
 	isFirst := n.admitted == 0 && st.Chosen != 0 && len(n.changes) > 0
 	isSmallest := st.Sizes[0] == wire.StageEach // a smaller stage would leave a service out
 	if isFirst && st.Places >= s.Stages.Consumers && !isSmallest {
-		cli.Notef(n.app, "warning: the first stage admits all consumers of the change, so none is held back\n")
+		cli.Notef(n.app, "warning: the first stage already gives the change to all consumers that it affects\n")
 	}
 	n.admitted = st.Chosen
 }
@@ -189,7 +189,7 @@ func (n *narrator) tellOfEnds(ctx context.Context, s *wire.RolloutStatus) {
 func (n *narrator) warnOfNoCanary(p *wire.StageProgress) {
 	n.toldOfNoCanary = true
 	sizes := term.Printable(strings.Join(n.record.Stages.Sizes, ", "))
-	advice := n.advise("To give every service one", "stages", "[each, "+sizes+"]")
+	advice := n.advise("To give every service a canary", "stages", "[each, "+sizes+"]")
 	cli.Notef(n.app, "warning: this stage has no canary for %s, such as that of %s%s\n",
 		term.CountOf(int(p.NoCanary), "service"), term.Printable(p.NoCanaryFor), advice)
 }
@@ -201,14 +201,14 @@ func (n *narrator) announceRepeat(ctx context.Context, t *wire.Trials) {
 		names, _ := n.findEnded(ctx)
 		who = cmp.Or(joinNames(names), "a consumer")
 	}
-	cli.Notef(n.app, "%s ended without reporting a failure. The change may not be to blame, so its trial is repeated with another process\n", who)
+	cli.Notef(n.app, "%s ended without reporting a failure. The change may not be to blame, so another process tries it\n", who)
 }
 
 // describeProgress says how many consumers are healthy. While a stage holds others back, it counts its own.
 func describeProgress(s *wire.RolloutStatus) string {
 	text := trees.DescribeCounts(s.Counts)
 	if n := s.Stages; n != nil && s.HeldBy == s.Prefix {
-		text = fmt.Sprintf("%d of %s healthy, %d held back", n.Healthy, term.CountOf(int(n.Admitted), "admitted consumer"), n.Consumers-n.Admitted)
+		text = fmt.Sprintf("%d of %s in this stage healthy, %d in later stages", n.Healthy, term.CountOf(int(n.Admitted), "consumer"), n.Consumers-n.Admitted)
 	}
 	return text + describeUnfilled(s)
 }

@@ -65,7 +65,7 @@ func (n *narrator) nameEnded(ctx context.Context) {
 	}
 	advice := "No crash is known. If a stop was not planned, check that its service runs again"
 	if failed {
-		advice = "Restart those that have crashed, unless they were restarted or replaced"
+		advice = "Restart the consumers that have crashed, unless they were restarted or replaced"
 	}
 	cli.Notef(n.app, "fencekv: %s ended during the rollout: %s\n%s\n", term.CountOf(len(names), "consumer"), joinNames(names), advice)
 }

@@ -30,7 +30,7 @@ func (n *narrator) announceSuccess(s *wire.RolloutStatus) {
 			term.CountOf(int(s.Counts.Unrelated), "consumer"), namesOf(s, wire.ConsumerRefused, wire.ConsumerLost), trees.StatusCommand(n.client, n.prefix))
 	}
 	if failure := steering.DescribeFailedWrite(s); failure != "" {
-		cli.Notef(n.app, "warning: %s, and the other consumers run without it\nTo see what to do: %s\n",
+		cli.Notef(n.app, "warning: %s, and the other consumers run without that write\nTo see what to do: %s\n",
 			term.Printable(failure), trees.StatusCommand(n.client, n.prefix))
 	}
 	n.warnOfUnseen(s)
@@ -57,7 +57,7 @@ func (n *narrator) explainStuck(ctx context.Context, o outcome) {
 		if o.failure == steering.Relapsed {
 			why, when = "the service failed with the old values too", "If the change is right, run"
 		}
-		cli.Notef(n.app, "Nothing was undone, because %s. Its rollout is stuck.\n%s\n%s the same apply to continue.\n", why, advice, when)
+		cli.Notef(n.app, "Nothing was undone, because %s. The rollout is stuck.\n%s\n%s the same apply to continue.\n", why, advice, when)
 		return
 	}
 	if o.failure == steering.ShortLived && n.record.Stages != nil { // no status shows that failure
@@ -101,7 +101,12 @@ func (n *narrator) explainEnd(s *wire.RolloutStatus) error {
 		fmt.Fprintf(n.app.Stderr, "rolled out: %s has accepted the change\n", by)
 		return nil
 	}
-	n.printFailure("the rollout was "+cmp.Or(term.Mark(ended.EndedByNode, "undone"), "aborted")+" by "+by, errors.New(ended.Failure))
+	what := "the rollout was " + describeEnding(ended) + " by " + by
+	if why := failureOf(ended); why != "" {
+		n.printFailure(what, errors.New(why))
+	} else {
+		cli.Notef(n.app, "fencekv: %s\n", what)
+	}
 	if ended.Previous != 0 {
 		fmt.Fprintln(n.app.Stderr, "the old values are back in the store")
 	}
@@ -118,7 +123,7 @@ func (n *narrator) explainFailedUndo(err error) {
 	case !unknown && (code == wire.CodeStaleOwner || code == wire.CodeRevisionMismatch):
 		cli.Notef(n.app, "nothing was undone, because somebody else has taken over %s\n", term.Printable(n.prefix))
 		if n.record.Stages != nil {
-			cli.Notef(n.app, "Consumers that were not admitted keep the previous values. See %s\n", trees.StatusCommand(n.client, n.prefix))
+			cli.Notef(n.app, "The consumers in later stages keep the previous values. See %s\n", trees.StatusCommand(n.client, n.prefix))
 		}
 	case unknown:
 		cli.Notef(n.app, "the old values may or may not be back. If not, the rollout is stuck.\n%s\n", advise(n.client, n.prefix, n.record.Revision))

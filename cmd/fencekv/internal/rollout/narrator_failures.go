@@ -15,14 +15,14 @@ import (
 
 var (
 	errUntested = errors.New("the change can't be tested, because consumers fail for other reasons")
-	errRelapsed = errors.New("the change has cured a service, but one of its consumers is sick again")
+	errRelapsed = errors.New("a service has recovered with the change, but one of its consumers fails again")
 )
 
 // announceFailure says why the rollout has failed, and what may help.
 func (n *narrator) announceFailure(o outcome) {
 	if o.status != nil && slices.ContainsFunc(o.status.Consumers, mayStillBeStarting) {
-		cli.Notef(n.app, "A consumer has not passed its health check in time. If it only needs longer to start, "+
-			"raise --healthy-within of its exec or render, or that option of its client.\n")
+		cli.Notef(n.app, "A consumer has not passed its health check in time. If the program only needs longer to start, "+
+			"raise --healthy-within of exec or render, or the same option of the client library.\n")
 	}
 	n.printFailure("the rollout failed", n.describeFailure(o))
 	if advice := n.adviseEnds(o.failure); advice != "" {
@@ -66,11 +66,11 @@ func (n *narrator) describeTimeout(o outcome) error {
 // adviseEnds returns advice for a failure that harmless ends of processes can cause too, or "".
 func (n *narrator) adviseEnds(failure steering.Failure) string {
 	if failure == steering.ShortLived {
-		return "Find out why it stopped: the new values may make a liveness probe fail"
+		return "Find out why the consumer stopped: the new values may make a liveness probe fail"
 	}
 	isSilent := failure == steering.Died || failure == steering.Deserted
 	if isSilent && n.record.Policy() == records.SingleTrial {
-		return "A deployment or a scale-in looks the same" + n.advise("To let a successor try the change first", "repeat-trial", "true")
+		return "A deployment or a scale-in looks the same" + n.advise("To let another process try the change first", "repeat-trial", "true")
 	}
 	return ""
 }

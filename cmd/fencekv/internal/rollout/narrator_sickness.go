@@ -20,15 +20,15 @@ func (r *Flags) WarnOfSickness(ctx context.Context, a *cli.App, c *cli.Caller, p
 		return
 	}
 	for _, service := range s.SickServices {
-		cli.Notef(a, "warning: the service of %s fails its health check in %s, and passes it in none\n",
+		cli.Notef(a, "warning: the service of %s has no healthy consumer, and its health check fails in %s\n",
 			term.Printable(service.Name), term.CountOf(int(service.Sick), "consumer"))
 	}
 	if len(s.SickServices) > 0 {
-		cli.Notef(a, "Unless the change cures such a service, the rollout may stop as untested, and stay stuck\n")
+		cli.Notef(a, "Unless such a service recovers with the change, the rollout may stop as untested, and stay stuck\n")
 	}
 	abortsCure := r.insistsOnTakeOver() && s.Cures && isStuckInStages(&s)
 	if isReview && abortsCure {
-		cli.Notef(a, "warning: the stuck rollout has cured some consumers. After its abort, they fail again until their new stage\n"+
+		cli.Notef(a, "warning: some consumers work only with the change of the stuck rollout. After the abort, they fail again until their stage begins\n"+
 			"To avoid that, first run: %s\n", trees.EndCommand(c, "accept", prefix, s.Rollout.Revision))
 	}
 }
@@ -40,7 +40,7 @@ func (n *narrator) warnOfFlapping(f *wire.Flapping) {
 	}
 	n.toldOfFlapping = true
 	cli.Notef(n.app, "warning: %s has failed three health checks with the change%s\n"+
-		"A bake fails for that if its service has held-back consumers, and none of them fails checks too\n",
+		"The bake fails if consumers of the same service pass their checks without the change\n",
 		term.Printable(f.Name), term.Mark(f.CheckFailure != "", ": "+term.Printable(f.CheckFailure)))
 }
 
@@ -58,9 +58,9 @@ func (n *narrator) noteCorrection(s *wire.RolloutStatus) {
 	case n.isSaved:
 		shortcut += ", from a new plan"
 	}
-	advice := "To give it to all at once, " + shortcut
+	advice := "To give the change to all consumers at once, " + shortcut
 	if !n.settings().BakesCures { // a cancel would take the correction from its canaries
-		advice = "If all that are held back keep failing their health check, they get it in 20 seconds"
+		advice = "If all consumers in later stages keep failing their health check, they get the change in 20 seconds"
 	}
 	cli.Notef(n.app, "note: the change is a correction, and the bake keeps it from %s\n%s\nWith the admin right, you can leave this run alone: %s\n",
 		term.CountOf(int(s.Stages.AwaitCorrection), "failing consumer"), advice, accept)

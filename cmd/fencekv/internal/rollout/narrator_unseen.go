@@ -35,7 +35,7 @@ func (n *narrator) warnOfUnseen(s *wire.RolloutStatus) {
 		n.unseen.consumers = append(n.unseen.consumers, c)
 		name := cmp.Or(c.Person.As(c.Principal), "at least one consumer")
 		lines := []string{
-			fmt.Sprintf("warning: %s follows %s without the right to report. This rollout can't see whether it works with the change",
+			fmt.Sprintf("warning: %s follows %s without the right to report. This rollout can't see whether that consumer works with the change",
 				term.Printable(name), term.Printable(layer)),
 			term.Printable(c.Advice),
 		}

@@ -225,8 +225,7 @@ func (p *preparation) prepareTakeOver(ctx context.Context, s *wire.RolloutStatus
 	}
 	p.changes, p.backup = rest.Changes, backupOf(p.setup, rest)
 	if p.dry {
-		cli.Notef(p.app, "note: apply would first abort the stuck rollout of revision %d, and then roll out %s\n",
-			s.Rollout.Revision, term.CountOf(len(rest.Changes), "change"))
+		cli.Notef(p.app, "note: apply would first abort the stuck rollout, and then roll out %s\n", term.CountOf(len(rest.Changes), "change"))
 	}
 	return rest, nil
 }
@@ -240,7 +239,7 @@ func (r *Flags) checkConsumers(s *wire.RolloutStatus) error {
 	}
 	need := fmt.Sprintf("%s is %d", r.nameOf("min-consumers"), r.consumers)
 	if !r.insists {
-		need = "a rollout needs a running instance that tries the change"
+		need = "a rollout needs a running consumer that tries the change"
 	}
 	return fmt.Errorf("%s has %s, and %s. Nothing was changed\n"+
 		"To report, consumers need --watch, and the \"read\" and \"rollout\" rights on %[1]s\n"+
@@ -311,7 +310,7 @@ func (p *preparation) prepareTrials(ctx context.Context) error {
 	case p.requires("repeat-trial"):
 		return fmt.Errorf("%s can't work: %s\nNothing was changed%s", p.nameOf("repeat-trial"), obstacle, p.advise("To roll out without it", "repeat-trial", "false"))
 	default:
-		p.dropped = append(p.dropped, "an instance that stops can undo the change, because "+obstacle)
+		p.dropped = append(p.dropped, "a consumer that stops can undo the change, because "+obstacle)
 	}
 	return nil
 }
@@ -324,7 +323,7 @@ func (p *preparation) prepareStages(ctx context.Context, s *wire.RolloutStatus) 
 	case p.inherits, continues && (s.HeldBy == "" || len(p.stages) > 0 || isStuckInStages(s)):
 		return p.continueStages(ctx)
 	case s.HeldBy != "" && p.way != abortFirst:
-		advice := "End it first. To see how: " + trees.StatusCommand(p.client, s.HeldBy) + adviseAbort(p.client, s)
+		advice := "End that rollout first. To see how: " + trees.StatusCommand(p.client, s.HeldBy) + adviseAbort(p.client, s)
 		if s.HeldBy == s.Prefix && trees.IsContinued(s.Rollout) {
 			advice = trees.AdviseContinued(p.client, s)
 		}
@@ -351,7 +350,7 @@ func (p *preparation) prepareStages(ctx context.Context, s *wire.RolloutStatus) 
 			return err
 		}
 	default:
-		p.dropped = append(p.dropped, "all instances get the change at once, because "+obstacle)
+		p.dropped = append(p.dropped, "all consumers get the change at once, because "+obstacle)
 		return nil
 	}
 	p.record.PlanStages(p.stages, deletedKeys(p.changes))
@@ -389,7 +388,7 @@ func (p *preparation) stagesSize() int {
 
 // adviseTakeOver returns a line that names the flag, if that would get the run through.
 func adviseTakeOver(s *wire.RolloutStatus) string {
-	return term.Mark(isStuckInStages(s), "\nTo let this change replace it, add --take-over")
+	return term.Mark(isStuckInStages(s), "\nTo let this change replace that rollout, add --take-over")
 }
 
 // adviseAbort returns a line with the command that undoes the rollout which holds consumers back, if that is stuck.

@@ -15,6 +15,8 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/configuration/advice"
+	"github.com/fencekv/fencekv/configuration/rollouts"
+	"github.com/fencekv/fencekv/configuration/rollouts/records"
 	"github.com/fencekv/fencekv/configuration/steering"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -36,17 +38,18 @@ all followed prefixes and the latest rollout of each.
 
 Consumers are exec --watch, render --watch, and programs that report:
 
-  healthy  it works with the current keys
-  waiting  it has not tried them yet
-  trying   it has them, but is not healthy yet
-  refused  it does not work with them, fails its health check, or keeps crashing
-  lost     it died with the new values
-  gone     during a rollout, it died without them, or its trial is repeated
-  dropped  it has stopped reporting, and may still run
+  healthy  works with the newest values
+  waiting  has not tried the newest values yet
+  trying   has the newest values, but is not healthy yet
+  refused  rejects its values, fails its health check, or keeps crashing
+  lost     has died with the new values
+  gone     has died during a rollout, and the change is not blamed
+  dropped  has stopped reporting, and may still run
 
-RUNNING is the last revision with which a consumer was healthy, or the one with
-which it fails its health check. docs/reference/rollouts.md says which changes
-are suspects, and when a rollback is advised.
+MISSING CHANGES names the keys whose newest values a consumer doesn't run, and
+how long ago the last of those keys was written. For revisions and exact times,
+use -o json. docs/reference/rollouts.md says which change is named as the cause
+of a failure, and when a rollback is advised.
 
 The exit code is 9 if a consumer or a canary has refused or is lost, or a change
 is stuck and no node continues it. With --watch, it is also 9 if the rollout is
@@ -91,12 +94,13 @@ func printStatus(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.Rollout
 	if s.Advice == nil { // nodes of 0.12.0 send none
 		s.Advice = advice.ForStatus(s, trees.StatusReader(ctx, c))
 	}
-	if err := a.ShowResult(s, func() term.Sheet { return summarySheet(s) }); err != nil {
+	changes := readChangeLog(ctx, c, s.StoreRevision)
+	if err := a.ShowResult(s, func() term.Sheet { return summarySheet(s, changes) }); err != nil {
 		return err
 	}
 	if a.Flags.Output != cli.AsJSON && len(s.Consumers) > 0 {
 		fmt.Fprintln(a.Stdout)
-		if err := consumersSheet(s).Print(a.Stdout); err != nil {
+		if err := consumersSheet(s, changes).Print(a.Stdout); err != nil {
 			return err
 		}
 	}
@@ -126,7 +130,7 @@ func changeState(s *wire.RolloutStatus) string {
 	return s.Change.State
 }
 
-func summarySheet(s *wire.RolloutStatus) term.Sheet {
+func summarySheet(s *wire.RolloutStatus, changes changeLog) term.Sheet {
 	state := s.State
 	if changeState(s) == wire.RolloutStuck {
 		state = wire.RolloutStuck
@@ -134,58 +138,94 @@ func summarySheet(s *wire.RolloutStatus) term.Sheet {
 	if trees.IsContinued(s.Rollout) {
 		state = trees.Continuing
 	}
-	rows := [][]string{{"state", state + ": " + describeConsumers(s)}, {"revision", term.Number(s.Revision)}}
+	rows := [][]string{{"state", state + ": " + describeConsumers(s)}}
 	rows = append(rows, canaryRows(s.Canaries)...)
-	if c := s.Change; c != nil && !c.Rollout {
-		rows = append(rows, []string{"last change", describeChange(c.Revision, authorOf(c), c.At, c.Reason)})
-	}
-	if c := s.Change; c != nil && c.RestoredAt != "" {
-		rows = append(rows, []string{"restored", c.RestoredAt + ", which may have undone later changes"})
-	}
 	for _, cause := range s.Causes {
 		for _, c := range cause.Suspects {
-			rows = append(rows, []string{"suspect", term.Printable(advice.DescribeSuspect(c))})
+			rows = append(rows, []string{term.Mark(!cause.Found, "possible ") + "cause", changes.describe(c)})
 		}
+	}
+	if c := s.Change; c != nil && !hasOtherRow(s, c) {
+		made := wire.SuspectChange{Prefix: s.Prefix, Revision: c.Revision, At: c.At, Author: c.Author, Person: c.Person, Holder: c.Holder, Reason: c.Reason}
+		rows = append(rows, []string{"last change", changes.describe(made)})
+	}
+	if c := s.Change; c != nil && c.RestoredAt != "" {
+		rows = append(rows, []string{"restored", advice.Ago(c.RestoredAt) + ". The restore may have undone later changes"})
 	}
 	for _, hidden := range describeHidden(s) {
 		rows = append(rows, []string{"hidden", hidden})
 	}
 	for _, r := range s.Overlapping {
-		rows = append(rows, []string{"other rollout", fmt.Sprintf("%s, revision %d of %s",
-			trees.DescribePhase(r.Phase, r.ContinuedBy), r.Revision, r.Prefix)})
+		rows = append(rows, []string{"other rollout", trees.DescribePhase(r.Phase, r.ContinuedBy) + ", under " + r.Prefix})
 	}
 	if r := s.Rollout; r != nil {
-		rows = append(rows, rolloutRows(r, s.Change)...)
+		rows = append(rows, rolloutRows(r, s.Change, changes)...)
 	}
 	if u := s.Untested; u != nil {
-		rows = append(rows, []string{"untested", u.Why + term.Mark(u.Over, ". That is over")})
+		rows = append(rows, []string{"untested", u.Why + term.Mark(u.Over, ". No whole service fails now")})
 	}
 	return term.Sheet{Rows: rows}
 }
 
+// hasOtherRow reports whether the summary shows the last change as a cause, as the rollout, or as the rollout's undo.
+func hasOtherRow(s *wire.RolloutStatus, last *wire.LatestChange) bool {
+	isLast := func(c wire.SuspectChange) bool { return c.Revision == last.Revision }
+	isCause := slices.ContainsFunc(s.Causes, func(c wire.Cause) bool { return slices.ContainsFunc(c.Suspects, isLast) })
+	isUndo := s.Rollout != nil && s.Rollout.Phase == wire.PhaseRolledBack && s.Rollout.Recorded == last.Revision
+	return last.Rollout || isCause || isUndo
+}
+
 // rolloutRows describes the latest rollout. newest may be nil.
-func rolloutRows(r *wire.Rollout, newest *wire.LatestChange) [][]string {
-	failure, stage := []string{"failure", r.Failure}, r.Stage
-	if r.Phase == wire.PhaseRolledBack {
-		failure[0] = "why undone"
-		// Beside a later change, its failure would look like a present one. Times sort as text.
-		if newest != nil && newest.At > r.At {
-			failure[1], stage = "", nil
-		}
+func rolloutRows(r *wire.Rollout, newest *wire.LatestChange, changes changeLog) [][]string {
+	phase, keys := trees.DescribePhase(r.Phase, r.ContinuedBy), changes.nameKeys(r.Prefix, r.Revision)
+	written, _ := changes.find(r.Prefix, r.Revision)
+	var age string
+	switch {
+	case r.Phase == wire.PhaseDone, r.Phase == wire.PhaseRolledBack:
+		phase += " " + advice.Ago(r.At)
+	case written.At != "":
+		age = " " + advice.Ago(written.At)
 	}
 	rows := [][]string{
-		{"last rollout", fmt.Sprintf("%s, revision %d by %s, %s", trees.DescribePhase(r.Phase, r.ContinuedBy), r.Revision, pipelineName(r), r.At)},
+		{"last rollout", fmt.Sprintf("%s: %s, applied%s by %s", phase, keys, age, pipelineName(r))},
 		{"reason", r.Reason},
-		failure,
-		{"ended by", r.EndedBy},
+		{describeEnding(r) + " by", r.EndedBy},
+	}
+	// Beside a later change, the failure of an undone rollout would look like a present one. Times sort as text.
+	isFollowed := newest != nil && newest.At > r.At
+	isFreshUndo := r.Phase == wire.PhaseRolledBack && !isFollowed
+	if isFreshUndo {
+		rows = append(rows, []string{"why undone", failureOf(r)})
 	}
 	if trees.IsUnderWay(r) && r.Unattended {
 		rows = append(rows, []string{"unattended", "if the pipeline dies, the leader continues the rollout"})
 	}
-	if stage != nil {
-		rows = append(rows, []string{"reached", trees.DescribeStage(stage)})
+	stageMatters := isFreshUndo || rollouts.IsUnfinished(r.Phase)
+	if r.Stage != nil && stageMatters {
+		rows = append(rows, []string{"reached", describeStage(r.Stage)})
 	}
 	return rows
+}
+
+// describeEnding says what r.EndedBy has done to a rollout.
+func describeEnding(r *wire.Rollout) string {
+	switch {
+	case r.Phase == wire.PhaseDone && r.EndedByNode:
+		return "finished"
+	case r.Phase == wire.PhaseDone:
+		return "accepted"
+	case r.EndedByNode:
+		return "undone"
+	}
+	return "aborted"
+}
+
+// failureOf says why a rollout was undone. It returns "" for an abort without a reason.
+func failureOf(r *wire.Rollout) string {
+	if r.Failure == records.NoAbortReason {
+		return ""
+	}
+	return r.Failure
 }
 
 // describeHidden says what the caller may not read, and which right shows it.
@@ -227,18 +267,14 @@ func describeConsumers(s *wire.RolloutStatus) string {
 	return trees.DescribeConsumers(s.Counts, s.HeldBack)
 }
 
-func describeChange(revision uint64, author, at, reason string) string {
-	return fmt.Sprintf("revision %d%s, %s%s", revision, term.Mark(author != "", " by "+author), at, term.Mark(reason != "", ": "+reason))
-}
-
 func authorOf(c *wire.LatestChange) string { return cmp.Or(c.Person.As(c.Author), c.Holder) }
 
 func pipelineName(r *wire.Rollout) string {
 	return r.Holder + term.Mark(r.Author != "", " ("+r.Person.As(r.Author)+")")
 }
 
-func consumersSheet(s *wire.RolloutStatus) term.Sheet {
-	sheet := term.Sheet{Head: []string{"consumer", "state", "running", "reason"}}
+func consumersSheet(s *wire.RolloutStatus, changes changeLog) term.Sheet {
+	sheet := term.Sheet{Head: []string{"consumer", "state", "missing changes", "reason"}}
 	for _, c := range s.Consumers {
 		state := c.State + term.Mark(c.State == wire.ConsumerWaiting && len(c.Held) > 0, ", held back") + term.Mark(c.Lagging, ", lagging")
 		if c.Crashes > 1 {
@@ -248,7 +284,7 @@ func consumersSheet(s *wire.RolloutStatus) term.Sheet {
 		}
 		isCurrent := c.State != wire.ConsumerWaiting || c.Sick // the refusal of one that waits is about older keys
 		reason := cmp.Or(term.Mark(isCurrent, steering.ReasonOf(&c)), describeCheckFailure(&c))
-		sheet.Rows = append(sheet.Rows, []string{c.Name, state, describeRunning(&c, s.Revision), reason})
+		sheet.Rows = append(sheet.Rows, []string{c.Name, state, changes.describeMissing(s, &c), reason})
 	}
 	if more := trees.CountConsumers(s.Counts) + int(s.Counts.Lost+s.Counts.Gone+s.Counts.Dropped) - len(s.Consumers); more > 0 {
 		sheet.Rows = append(sheet.Rows, []string{fmt.Sprintf("and %d more", more)})
@@ -267,46 +303,32 @@ func describeCheckFailure(c *wire.Consumer) string {
 	return "has failed some health checks: " + c.CheckFailure
 }
 
-// describeRunning returns the revision that a consumer runs, and the changes that stages keep from it.
-func describeRunning(c *wire.Consumer, newest uint64) string {
-	running, held := c.Running, c.RunningHeld
-	awaitsPass := c.State == wire.ConsumerTrying && c.CheckFailure != "" && c.Running != 0
-	if c.Sick || awaitsPass { // unlike a refusal, a failed check doesn't bring the previous values back
-		running, held = c.Revision, c.Held
-	}
-	running = min(running, newest) // later revisions have the same keys
-	held = slices.DeleteFunc(slices.Clone(held), func(change uint64) bool { return change > running })
-	switch {
-	case len(held) == 0:
-		return term.Number(running)
-	case slices.Equal(held, []uint64{running}):
-		return "before " + term.Number(running)
-	}
-	return term.Number(running) + " without " + trees.JoinRevisions(held)
-}
-
 func listRollouts(ctx context.Context, a *cli.App, c *cli.Caller) error {
 	all, err := cli.Call(ctx, c, func(ctx context.Context) (*wire.Rollouts, error) { return c.Rollouts(ctx, client.Limit(wire.MaxPage)) })
 	if err != nil {
 		return err
 	}
-	sheet := term.Sheet{Head: []string{"prefix", "phase", "revision", "at", "by", "reason"}, Optional: []string{"at", "by"}}
+	sheet := term.Sheet{Head: []string{"prefix", "rollout", "updated", "by", "reason"}, Optional: []string{"by"}}
 	for _, r := range all.Rollouts {
-		sheet.Rows = append(sheet.Rows, []string{r.Prefix, trees.DescribePhase(r.Phase, r.ContinuedBy), term.Number(r.Revision), r.At, pipelineName(&r), r.Reason})
+		sheet.Rows = append(sheet.Rows, []string{r.Prefix, trees.DescribePhase(r.Phase, r.ContinuedBy), advice.Ago(r.At), pipelineName(&r), r.Reason})
 	}
 	if all.More > 0 {
 		sheet.Rows = append(sheet.Rows, []string{fmt.Sprintf("and %d more", all.More)})
 	}
+	hasBothTables := len(sheet.Rows) > 0 && len(all.Trees) > 0
+	if len(sheet.Rows) == 0 && len(all.Trees) > 0 {
+		sheet = treesSheet(all)
+	}
 	if err := a.ShowResult(all, func() term.Sheet { return sheet }); err != nil {
 		return err
 	}
-	if a.Flags.Output != cli.AsJSON && len(all.Trees) > 0 {
+	if a.Flags.Output != cli.AsJSON && hasBothTables {
 		fmt.Fprintln(a.Stdout)
 		if err := treesSheet(all).Print(a.Stdout); err != nil {
 			return err
 		}
 	}
-	const addPrefix = "Add its prefix to this command to see what to do"
+	const addPrefix = "To see what to do, add the prefix to this command"
 	if slices.ContainsFunc(all.Rollouts, func(r wire.Rollout) bool { return r.Phase == wire.PhaseStuck && r.ContinuedBy == "" }) {
 		return cli.ExitWith(a, wire.ExitRollout, errors.New("a rollout is stuck\n"+addPrefix))
 	}
@@ -314,7 +336,7 @@ func listRollouts(ctx context.Context, a *cli.App, c *cli.Caller) error {
 		if all.Advice == nil { // nodes of 0.12.0 send none
 			all.Advice = advice.Causes(&wire.RolloutStatus{Causes: all.Causes}, trees.StatusReader(ctx, c))
 		}
-		return cli.ExitWith(a, wire.ExitRollout, errors.New("not all consumers work with the current keys\n"+trees.RenderAdvice(c, all.Advice)))
+		return cli.ExitWith(a, wire.ExitRollout, errors.New("not all consumers work with the newest values\n"+trees.RenderAdvice(c, all.Advice)))
 	}
 	for _, t := range all.Trees {
 		isStuck := t.State == wire.RolloutStuck && t.ContinuedBy == ""
@@ -329,11 +351,11 @@ func listRollouts(ctx context.Context, a *cli.App, c *cli.Caller) error {
 }
 
 func treesSheet(all *wire.Rollouts) term.Sheet {
-	sheet := term.Sheet{Head: []string{"followed", "last change", "by", "at", "consumers"}, Optional: []string{"at"}}
+	sheet := term.Sheet{Head: []string{"prefix", "state", "changed", "by", "consumers"}, Optional: []string{"by"}}
 	for _, t := range all.Trees {
 		change := cmp.Or(t.Change, &wire.LatestChange{})
 		sheet.Rows = append(sheet.Rows, []string{
-			t.Prefix, trees.DescribePhase(t.State, t.ContinuedBy), authorOf(change), change.At,
+			t.Prefix, trees.DescribePhase(t.State, t.ContinuedBy), advice.Ago(change.At), authorOf(change),
 			trees.DescribeConsumers(t.Counts, t.HeldBack) + describeFailingCanary(t.Canaries),
 		})
 	}

@@ -67,7 +67,7 @@ func (r *Flags) Describe() []string {
 	if !r.On {
 		return []string{"no rollout: the keys are written without stages, and without watching"}
 	}
-	reach := "all instances at once"
+	reach := "all consumers at once"
 	if len(r.stages) > 0 {
 		reach = describeSize(r.stages[0])
 		for _, size := range r.stages[1:] {
@@ -77,16 +77,16 @@ func (r *Flags) Describe() []string {
 	}
 	afterEnd := "the change can fail"
 	if r.repeats {
-		afterEnd = "another tries the change"
+		afterEnd = "another consumer tries the change"
 	}
 	lines := []string{
 		reach + " (stages)",
-		fmt.Sprintf("they must stay healthy for %s (bake)", r.bake),
-		fmt.Sprintf("if one ends without an error, %s (repeat-trial)", afterEnd),
+		fmt.Sprintf("each stage must stay healthy for %s (bake)", r.bake),
+		fmt.Sprintf("if a consumer ends without an error, %s (repeat-trial)", afterEnd),
 		fmt.Sprintf("the change is undone after %s without progress (rollout-timeout)", r.timeout),
 	}
 	if r.insists {
-		lines = append(lines, fmt.Sprintf("at least %s must report (min-consumers)", term.CountOf(r.consumers, "instance")))
+		lines = append(lines, fmt.Sprintf("at least %s must report (min-consumers)", term.CountOf(r.consumers, "consumer")))
 	}
 	if r.check != "" {
 		lines = append(lines, "your command must succeed (--check)")
@@ -97,14 +97,14 @@ func (r *Flags) Describe() []string {
 // describeSize says who gets the change in a stage of this size.
 func describeSize(size string) string {
 	if size == wire.StageEach {
-		return "one instance of each service"
+		return "one consumer of each service"
 	}
-	return term.Printable(size) + " of the instances"
+	return term.Printable(size) + " of the consumers"
 }
 
 // describeStage spells the size out, because most users have never written it.
 func describeStage(s *wire.Stage) string {
-	reach := "all instances"
+	reach := "all consumers"
 	if s.Number >= 1 && s.Number <= int64(len(s.Sizes)) {
 		reach = describeSize(s.Sizes[s.Number-1])
 	}
@@ -133,7 +133,7 @@ func (r *Flags) advise(when, setting, value string) string {
 }
 
 // advisePlainWrite says how to get a change to a fleet that is down.
-const advisePlainWrite = "To store values while no instance runs, pass --rollout=false once"
+const advisePlainWrite = "To store values while no consumer runs, pass --rollout=false once"
 
 func textOf(flag *pflag.Flag) string {
 	if list, isList := flag.Value.(pflag.SliceValue); isList {

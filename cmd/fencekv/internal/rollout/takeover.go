@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/configuration/advice"
 	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/configuration/steering"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -105,8 +107,8 @@ func (s *setup) hasFailedForGood(ctx context.Context) (bool, error) {
 }
 
 func (s *setup) refuseToAbortCure(now *wire.RolloutStatus) error {
-	return fmt.Errorf("the stuck rollout of %s has cured some consumers, and an abort would make them fail again. Nothing was changed\n"+
-		"To give that change to all, and then run this again: %s\nTo abort it all the same, add --take-over",
+	return fmt.Errorf("some consumers work only with the change of the stuck rollout of %s, and an abort would make them fail again. Nothing was changed\n"+
+		"To give that change to all, and then run this again: %s\nTo abort the rollout all the same, add --take-over",
 		term.Printable(s.prefix), trees.EndCommand(s.client, "accept", s.prefix, now.Rollout.Revision))
 }
 
@@ -162,7 +164,7 @@ func (r *Flags) TakeOverQuestion(ctx context.Context, a *cli.App, c *cli.Caller,
 	}
 	stuck := now.Rollout
 	r.askedToken = stuck.Token
-	return term.Printable(fmt.Sprintf("The rollout of revision %d by %s is stuck.", stuck.Revision, stuck.Person.As(stuck.Author))) + "\nAbort it first?", nil
+	return term.Printable(fmt.Sprintf("The rollout by %s is stuck, and last advanced %s.", cmp.Or(stuck.Person.As(stuck.Author), stuck.Holder), advice.Ago(stuck.At))) + "\nAbort it first?", nil
 }
 
 func (r *Flags) owesQuestion(a *cli.App) bool {
@@ -175,7 +177,7 @@ func (p *preparation) takeOver(ctx context.Context, plan *plans.Plan, f *plans.F
 	if p.owesQuestion(p.app) && p.askedToken != stuck.Token {
 		return nil, &trees.OutdatedError{
 			Prefix: p.prefix,
-			Wrong:  fmt.Sprintf("the rollout of revision %d has got stuck meanwhile, and this run would abort it", stuck.Revision),
+			Wrong:  "another rollout has got stuck meanwhile, and this run would abort it",
 			Advice: "Nothing was applied. Run the command again to be asked about that.",
 		}
 	}
@@ -188,9 +190,9 @@ func (p *preparation) takeOver(ctx context.Context, plan *plans.Plan, f *plans.F
 		return nil, err
 	}
 	if f.HasNotes(p.app) {
-		cli.Notef(p.app, "aborted the stuck rollout of revision %d. Its old values are back in the store\n", stuck.Revision)
+		cli.Notef(p.app, "aborted the stuck rollout. Its old values are back in the store\n")
 		if p.status.Cures {
-			cli.Notef(p.app, "warning: its change had cured some consumers, so they may fail with the old values\n")
+			cli.Notef(p.app, "warning: some consumers worked only with the aborted change, so they may fail with the old values\n")
 		}
 	}
 	rest, err := plan.AfterAbort(ctx, abortID)

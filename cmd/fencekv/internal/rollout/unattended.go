@@ -44,7 +44,7 @@ func (n *narrator) warnOfObstacles(ctx context.Context) {
 		warn("the leader doesn't continue what runs under your fencing token")
 		return
 	case !n.entrusts():
-		warn("the leader was not going to continue it")
+		warn("the leader was not going to continue the rollout")
 		return
 	}
 	if n.check != "" {

@@ -151,7 +151,7 @@ func (p *pipeline) runCheck(ctx context.Context) error {
 	if p.check == "" {
 		return nil
 	}
-	limited, cancel := context.WithTimeoutCause(ctx, checkTimeout, fmt.Errorf("it was stopped after %s", checkTimeout))
+	limited, cancel := context.WithTimeoutCause(ctx, checkTimeout, fmt.Errorf("the command was stopped after %s", checkTimeout))
 	defer cancel()
 	output, err := follow.Check(p.check).Run(limited, proc.Local, cli.WithoutCredential(p.app.Environ))
 	switch {

@@ -78,7 +78,7 @@ func (w *arrival) awaitUrgent(ctx context.Context) error {
 		cli.NoteCauses(w.app, []string{term.Printable(w.last.Summary)})
 		return nil
 	}
-	code, why := wire.ExitRollout, "it is not known who has it: "+err.Error()
+	code, why := wire.ExitRollout, "it is not known which consumers have the write: "+err.Error()
 	switch {
 	case ctx.Err() != nil:
 		why = "the wait for its consumers was interrupted"
@@ -86,9 +86,9 @@ func (w *arrival) awaitUrgent(ctx context.Context) error {
 			code = proc.ExitInterrupted // which also ends a script
 		}
 	case errors.Is(err, errStalled):
-		why = "for a minute no further consumer has taken it"
+		why = "no further consumer has taken it for a minute"
 	}
-	return cli.ExitWith(w.app, code, fmt.Errorf("the write is stored at revision %d, but %s\n%s%s", w.Revision, why, w.describeLacking(), w.adviseStatus()))
+	return cli.ExitWith(w.app, code, fmt.Errorf("the write is stored, but %s\n%s%s", why, w.describeLacking(), w.adviseStatus()))
 }
 
 // awaitTyped only informs, so it never fails.
@@ -187,7 +187,7 @@ func (w *arrival) describeLacking() string {
 		return ""
 	}
 	more := p.Consumers - p.Have - int64(len(p.Lacking))
-	return fmt.Sprintf("%s\nIt has not reached %s%s.\n",
+	return fmt.Sprintf("%s\nThe write has not reached %s%s.\n",
 		term.Printable(p.Summary), term.Printable(strings.Join(p.Lacking, ", ")), term.Mark(more > 0, fmt.Sprintf(" and %d more", more)))
 }
 
@@ -204,9 +204,9 @@ func (w *arrival) adviseStatus() string {
 func (w *arrival) adviseNow() string {
 	switch {
 	case slices.ContainsFunc(w.last.Canaries, func(c wire.Canary) bool { return c.Restored }):
-		return "No write reaches the others until the canary passes with the restored keys.\n"
+		return "No write reaches the other consumers until the canary passes with the restored keys.\n"
 	case w.Urgently != "":
-		return "If the value is right, give it to all at once: " + w.Urgently + "\n"
+		return "If the value is right, give it to all consumers at once: " + w.Urgently + "\n"
 	}
 	lines := "With --now, a write goes to all consumers at once, without a canary.\n"
 	if w.last.State == wire.WriteRefused {

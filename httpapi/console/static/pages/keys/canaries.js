@@ -3,7 +3,7 @@
 import { h } from "../../lib/dom.js";
 import { count, plural } from "../../lib/format.js";
 import { hiddenReason } from "./causes.js";
-import { byline, keyLink, reasonOf } from "./parts.js";
+import { madeBy, keyLink, reasonOf } from "./parts.js";
 
 /**
  * @typedef {{key: string, writes: number[]}} TriedKey
@@ -54,7 +54,7 @@ export function trialsText(status) {
     canaries.map(canaryText),
     hiddenReason(failingChecks ?? causes[0]?.first ?? {}),
     triedAmong(changes, failed).map((tried) =>
-      h("div", h("p", "Failed change: ", reasonOf(tried)), byline(tried))),
+      h("div", h("p", "Failed change: ", reasonOf(tried)), madeBy(tried))),
   ];
 }
 
@@ -71,7 +71,7 @@ function canaryText(canary) {
   const { name, state, failing, failure, second, waiting, restored, keys = [], moreKeys } = canary;
   const verb = { waiting: "is about to try", lost: "has tried" }[state] ?? "tries";
   const first = restored ? "the restored keys first" : "the change first";
-  const trial = `${name} ${verb} ${second ? "later writes without the failed ones" : first}`;
+  const trial = `${name} ${verb} ${second ? "later writes without the failed writes" : first}`;
   const keep = waiting === 1 ? "waits with its" : "wait with their";
   return [
     h("p", failing ? h("strong", `${trial}, and ${failure}`) : `${trial}.`),

@@ -3,7 +3,7 @@
 import { h } from "../../lib/dom.js";
 import { count, plural } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
-import { byline, reasonOf } from "./parts.js";
+import { madeBy, reasonOf } from "./parts.js";
 
 export function causeTitle(cause) {
   const { found, hidden, prefix, consumers, partial, first } = cause;
@@ -19,7 +19,7 @@ export function causeTitle(cause) {
   if (!found) {
     const fail = one ? "fails" : "fail";
     const verb = crashed === consumers ? haveCrashed : fail;
-    const why = hidden ? "a suspect is hidden" : "the cause is not known";
+    const why = hidden ? "a possible cause is hidden" : "the cause is not known";
     return `${who} of ${prefix} ${verb}, and ${why}`;
   }
   const change = `a change of ${prefix}`;
@@ -58,8 +58,8 @@ export function causeDetails({ rights }, { found, hidden, suspects = [] }) {
     suspects.map((change) => h("div",
       h("p", found ? "Caused by this change of " : "Possibly caused by this change of ",
         folderLink(rights, change.prefix), ": ", reasonOf(change)),
-      byline(change))),
-    hidden && h("p", "To see all suspects, you need the right “read” on those prefixes."),
+      madeBy(change))),
+    hidden && h("p", "To see all causes, you need the right “read” on the consumers' layers."),
   ];
 }
 

@@ -5,7 +5,7 @@ import { h } from "../../lib/dom.js";
 import { count, time } from "../../lib/format.js";
 import { actorOf } from "../../lib/people.js";
 import { href, remember, remembered } from "../../lib/router.js";
-import { badge } from "../../lib/ui.js";
+import { badge, when } from "../../lib/ui.js";
 
 const ACTIONS = { add: ["Add", "ok"], update: ["Update", "accent"], delete: ["Delete", "danger"] };
 
@@ -36,6 +36,9 @@ export function actionBadge(action) {
   return badge(...(ACTIONS[action] ?? [action]));
 }
 
+// The node stores this in place of the reason of an abort that has none.
+export const NO_ABORT_REASON = "it was aborted";
+
 export function reasonOf({ reason }) {
   const [, words, at, rest] = reason?.match(/^(rollback (?:to|of) revision) (\d+)(.*)$/s) ?? [];
   if (at) return [numbered(words, at), rest];
@@ -57,6 +60,12 @@ export function byline(change) {
     [" · ", numbered("revision", revision)],
     token && [" · ", numbered("token", token)],
     token && holder && holder !== author && ` of ${holder}`);
+}
+
+/** Says who made a change, and how long ago. Beside a button, nobody has to type its revision. */
+export function madeBy(change) {
+  return h("p", { class: "muted small" },
+    h("strong", authorOf(change)), change.at && [" · ", when(change.at)]);
 }
 
 /** Says why the store would refuse a change. `refusals` are the problems from a dry run. */

@@ -3,14 +3,13 @@
 // ESLint 6 takes all private methods for duplicates. tsc finds the real ones.
 /* eslint-disable no-dupe-class-members */
 
-import { numbered } from "../../lib/copy.js";
 import { h, render } from "../../lib/dom.js";
-import { count, time } from "../../lib/format.js";
+import { count, plural, time } from "../../lib/format.js";
 import { badge } from "../../lib/ui.js";
 import { adviceLines, endButtons } from "./advice.js";
 import { hasFailed, hasFailingTrial, isAboutCanary, trialsText } from "./canaries.js";
 import { causeDetails, causeTitle, folderLink, hiddenReason } from "./causes.js";
-import { authorOf, byline, reasonOf } from "./parts.js";
+import { NO_ABORT_REASON, authorOf, madeBy, reasonOf } from "./parts.js";
 import { note } from "./value.js";
 
 const MAX_CONSUMERS = 12;
@@ -124,7 +123,7 @@ export function countsText({ counts, heldBack }) {
 
 /** Names the change that consumers react to. A rollout that has ended may be long before it. */
 export function changeSummary({ change, rollout }) {
-  const summary = (made, label) => h("div", h("p", label, reasonOf(made)), byline(made));
+  const summary = (made, label) => h("div", h("p", label, reasonOf(made)), madeBy(made));
   return h("div",
     change && summary(change, "Last change: "),
     isUnfinished(rollout) && !change?.rollout && summary(rollout, "Rollout: "));
@@ -141,8 +140,13 @@ function stageLine({ number, sizes }) {
 
 function ending(rollout) {
   return h("div", { "data-key": "ending" },
-    h("p", stateBadge(rollout.phase), " ", howItEnded(rollout), " ", rollout.failure),
+    h("p", stateBadge(rollout.phase), " ", howItEnded(rollout), " ", failureOf(rollout)),
     hiddenReason(rollout));
+}
+
+/** Says why a rollout was undone, unless somebody has aborted it without a reason. */
+export function failureOf({ failure }) {
+  return failure === NO_ABORT_REASON ? undefined : failure;
 }
 
 export function howItEnded(rollout) {
@@ -185,23 +189,18 @@ function checkFailureOf({ state, checkFailure }) {
 
 // A consumer reports a revision of the store, which can be after the newest change of the folder.
 function runningValues(consumer, newest) {
-  const { state, sick, checkFailure, crashes } = consumer;
+  const { state, sick } = consumer;
   // Unlike a refusal, a failed check doesn't bring the previous values back.
-  const failsCheck = sick || (state === "trying" && checkFailure);
-  const [running, runningHeld = []] = failsCheck
+  const [running, runningHeld = []] = sick || state === "trying"
     ? [consumer.revision, consumer.held]
     : [consumer.running, consumer.runningHeld];
   if (!running) return "not yet healthy";
-  const revision = Math.min(running, newest);
-  const held = runningHeld.filter((change) => change <= revision);
-  const label = failsCheck ? "has revision" : "last healthy with revision";
-  if (held.length === 1 && held[0] === revision) {
-    return numbered("has the values before revision", revision);
-  }
-  return [
-    numbered(crashes ? "last ran revision" : label, revision),
-    held.map((change) => [" ", numbered("without", change)]),
-  ];
+  if (state === "lost") return "died with the new values";
+  if (state === "gone") return "has ended";
+  const held = runningHeld.filter((change) => change <= running);
+  if (state === "healthy") return "has the newest values";
+  if (running < newest) return "has earlier values";
+  return held.length > 0 ? `lacks ${plural(held.length, "change")}` : "has the newest values";
 }
 
 function stateBadge(state) {

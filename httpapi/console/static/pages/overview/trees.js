@@ -8,13 +8,13 @@ import { hasFailed, hasFailingTrial, isAboutCanary, trialsText } from "../keys/c
 import {
   causeDetails, causeTitle, countCrashed, hiddenReason, isSickness,
 } from "../keys/causes.js";
-import { changeSummary, countsText, howItEnded } from "../keys/rollout.js";
+import { changeSummary, countsText, failureOf, howItEnded } from "../keys/rollout.js";
 
 const DAY_MS = 86_400_000;
 const DROPPED = "A consumer that stops reporting has died, or can't use the cluster. " +
-  "If it still runs, it may have old values.";
+  "If that consumer still runs, it may have old values.";
 const BAKING = "Baking means that the pipeline watches the consumers for a while, " +
-  "and undoes the change if one fails.";
+  "and undoes the change if a consumer fails.";
 
 /**
  * Returns one finding for each cause of refusals, one for each folder with another problem, and one
@@ -109,7 +109,8 @@ function wasEndedByOthers({ endedBy, at }) {
 }
 
 function endingFinding(rollout) {
-  const { prefix, phase, failure } = rollout;
+  const { prefix, phase } = rollout;
+  const failure = failureOf(rollout);
   const isKept = phase === "done";
   return {
     id: `ended ${prefix}`,
