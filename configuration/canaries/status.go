@@ -209,6 +209,7 @@ func lastRefusal(s *fsm.State, key string) string {
 func (l *lister) addKeys(c *canary, n *round, t *trial) {
 	c.tried = n.keysOf(t)
 	layer, revision := n.Layers[len(n.Layers)-1], n.restore
+	unfinished := only(n.around.Unfinished(n.s)...)
 	for _, k := range c.tried {
 		if k.writes[0] > revision {
 			layer, revision = k.layer, k.writes[0]
@@ -216,7 +217,7 @@ func (l *lister) addKeys(c *canary, n *round, t *trial) {
 		isHidden := !l.mayRead(k.key)
 		if isHidden {
 			c.NoUndo = whyHidden
-		} else if slices.ContainsFunc(k.writes, only(n.unfinished...).has) {
+		} else if slices.ContainsFunc(k.writes, unfinished.has) {
 			c.NoUndo = cmp.Or(c.NoUndo, whyUnfinished)
 		}
 		if len(c.Keys) == maxListedKeys || isHidden {

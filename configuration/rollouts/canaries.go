@@ -73,6 +73,17 @@ func (a Around) Changes() (unfinished, undone, done []uint64) {
 	return unfinished, undone, done
 }
 
+// Unfinished returns the changes of the rollouts that are running or stuck. Unlike Changes, it leaves out the superseded
+// ones, and so may walk over their keys.
+func (a Around) Unfinished(s *fsm.State) (changes []uint64) {
+	for _, r := range a.all {
+		if r.IsOpen() && IsUnfinished(Read(s, r.prefix).Phase) {
+			changes = append(changes, r.Revision)
+		}
+	}
+	return changes
+}
+
 // HeldFrom returns the changes that stages keep from a consumer. Its report is nil if it has none.
 func (a Around) HeldFrom(s *fsm.State, report *fsm.Entry) (changes []uint64) {
 	for _, r := range a.all {
