@@ -162,7 +162,18 @@ func (f *Fleet) advise(c *cause) {
 			}
 		}
 	}
+	// The keys before an unfinished rollout count as good, but only to judge that rollout.
+	if !slices.ContainsFunc(c.failures(), f.knowsGoodKeys) {
+		c.Found, c.Prefix, c.NoUndo = false, c.rows[0].scope.prefix, whyNeverHealthy
+		return
+	}
 	c.Undo, c.NoUndo = f.planUndo(c)
+}
+
+// knowsGoodKeys reports whether the service of a failure has ever been healthy.
+func (f *Fleet) knowsGoodKeys(x *failure) bool {
+	s := x.instance.service
+	return s.healthy.revision != 0 || x.first.lastHealthy().revision != 0 || len(f.everHealthy(s)) > 0
 }
 
 // adviseRollout is for a cause whose change is that of an unfinished rollout.
