@@ -200,5 +200,5 @@ func TestRolloutOfPerson(t *testing.T) {
 	o.run(o.node.Secret, "apply - app/prod/", "pool: 1", 0, "")
 	o.run(o.node.Secret, "access grant developer app/ read,rollout", "", 0, "") // so no single role has all the rights
 	o.run(kim.Secret, "apply - app/prod/ --min-consumers 0 --bake 1s", "pool: 2", 0, "(?s)a person who had signed in ran apply.*rolled out")
-	o.run(o.node.Secret, "rollout status app/prod/", "", 0, "done, revision \\d+ by \\S+ \\(kim@example.com as ")
+	o.run(o.node.Secret, "rollout status app/prod/", "", 0, "done \\d+s ago: app/prod/pool, applied by \\S+ \\(kim@example.com as ")
 }

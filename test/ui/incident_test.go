@@ -57,7 +57,7 @@ func TestFailedStageWithPasswords(t *testing.T) {
 		shows 'baking'; kill -KILL $!; fencekv locks revoke cfg/web/ --yes; touch crash; shows ' restarted'`, "")
 	prints("status", `(?s)0 of 3 consumers.*need the right read on(.*held back +cfg/web/mode \(\d+s ago\)){2}.*To undo it: fencekv rollout abort cfg/web/`)
 	p.visit("#/keys?key=cfg/web/")
-	p.see("1 lost · 2 waiting", "Caused by this change of cfg/web/: tuning", "has earlier values", "you need the right “read”")
+	p.see("1 lost · 2 waiting", "Caused by this change of cfg/web/: tuning", "lacks 1 change", "you need the right “read”")
 	p.seeNo("has the newest values")
 	p.checkLooks("rollout-held-back")
 	p.press("Abort")

@@ -144,9 +144,9 @@ func TestOverviewThroughIncident(t *testing.T) {
 	service.report(wire.ConsumerReport{Name: "web-1", State: wire.ConsumerTrying, Revision: last, Running: undone, CheckFailure: "status 503"})
 	p.visit("#/keys?key=app/billing/")
 	p.see("has not passed its health check yet: (hidden)", "you need the right “read” on rollouts/.")
-	p.await(fmt.Sprintf(`document.querySelector(".rollout li .copy").title == "Copy %d"`, last))
+	p.await(`document.querySelector(".rollout li").innerText.endsWith("has the newest values")`)
 	status := startShell(t)(fmt.Sprintf("FENCEKV_AUTH_TOKEN=%s fencekv rollout status app/billing/ --addr %s", alice, n.URL))
-	if want := fmt.Sprintf(`(?s)the right read on rollouts/\n.*web-1 +trying +%d +has not passed`, last); !regexp.MustCompile(want).MatchString(status) {
+	if want := `(?s)the right read on rollouts/\n.*web-1 +trying +none +has not passed`; !regexp.MustCompile(want).MatchString(status) {
 		t.Errorf("the status doesn't match %s:\n%s", want, status)
 	}
 }

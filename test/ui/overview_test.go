@@ -77,9 +77,10 @@ func TestOverview(t *testing.T) {
 	eval[bool](p, `!document.activeElement.blur()`)
 	p.checkLooks("overview")
 
-	eval[bool](p, `addEventListener("copy", (e) => window.copied = e.clipboardData.getData("text")), document.querySelector(".findings .copy").focus(), true`)
+	eval[bool](p, `addEventListener("copy", (e) => window.copied = e.clipboardData.getData("text")), true`)
+	eval[bool](p, fmt.Sprintf(`document.querySelector('.recent li[data-key="%d"] .copy').focus(), true`, edit))
 	p.keys("\r")
-	p.await(fmt.Sprintf(`copied == "%d"`, begun))
+	p.await(fmt.Sprintf(`copied == "%d"`, edit))
 
 	p.press("Roll back")
 	p.see("This changes 2 keys", "It undoes only the suspected change")

@@ -77,12 +77,12 @@ func (r *Flags) Describe() []string {
 	}
 	afterEnd := "the change can fail"
 	if r.repeats {
-		afterEnd = "another consumer tries the change"
+		afterEnd = "another tries the change"
 	}
 	lines := []string{
 		reach + " (stages)",
 		fmt.Sprintf("each stage must stay healthy for %s (bake)", r.bake),
-		fmt.Sprintf("if a consumer ends without an error, %s (repeat-trial)", afterEnd),
+		fmt.Sprintf("if a consumer ends silently, %s (repeat-trial)", afterEnd),
 		fmt.Sprintf("the change is undone after %s without progress (rollout-timeout)", r.timeout),
 	}
 	if r.insists {
