@@ -2,7 +2,7 @@
 .PHONY: system proxies races platforms loopback compat lint chart deploy sql ui modules conformance matrix openapi telegraf otelcol traefik
 
 # The table of network faults runs in real time and at a high priority. So it runs alone, without the race detector.
-system: $(BUILT) ## real processes with real programs: pages, proxies, disks, faults, Java, Spring Boot, Python and JavaScript; SHORT=1 leaves out a repeat
+system: $(BUILT) ## real processes with real programs: pages, proxies, disks, faults, Java, Spring Boot, Python and JavaScript; SHORT=1 leaves out repeats
 	@$(MAKE) --no-print-directory -f Makefile -f test/suites.mk -k -j 2 $(filter-out %/network,$(SYSTEM:./test/%=system/%)) system/bulk; \
 		others=$$?; $(MAKE) --no-print-directory -f Makefile -f test/suites.mk system/network && exit $$others
 
@@ -21,7 +21,7 @@ system/bulk:
 	$(PLAIN_TEST) -count=1 ./test/system -run $(BULK)
 
 system/%:
-	$(GO_TEST) -count=1 ./test/$* -skip $(BULK) $(if $(SHORT),-short)
+	$(GO_TEST) -count=1 ./test/$* -skip $(BULK)$(if $(SHORT),'|^TestRollingUpgrade$$' -short)
 
 proxies: ## every client under all faults of a network, also through nginx and HAProxy with the files in deploy/; needs root
 	$(PLAIN_TEST) -count=1 ./test/clients/contract/network -timeout 30m -args -proxies -busy

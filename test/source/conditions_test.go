@@ -9,7 +9,7 @@ import (
 )
 
 // maxMixedLines may only fall.
-const maxMixedLines = 491
+const maxMixedLines = 489
 
 // mixedLines returns the lines that have both && and ||, as file:line.
 func mixedLines(f file) (lines []string) {

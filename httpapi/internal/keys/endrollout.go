@@ -8,6 +8,7 @@ import (
 
 	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/configuration/rollouts"
+	"github.com/fencekv/fencekv/configuration/rollouts/records"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
@@ -163,7 +164,7 @@ func (e *ending) plan(state *fsm.State, r *rollouts.Live) (*fsm.Txn, error) {
 	}
 	ended := r.Record
 	if e.abort {
-		ended.Abort(r.Ender(name), cmp.Or(e.request.Reason, "it was aborted"))
+		ended.Abort(r.Ender(name), cmp.Or(e.request.Reason, records.NoAbortReason))
 	} else {
 		ended.Accept(r.Ender(name))
 	}
