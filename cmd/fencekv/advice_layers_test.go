@@ -61,7 +61,7 @@ func TestOverriddenKeyIsNoSuspect(t *testing.T) {
 		f.try(f.instances...)
 		api.reporter.Refused(&client.Tree{Revision: f.revisionOf("cfg/defaults/timeout")}, errors.New("the disk is full"))
 		time.Sleep(time.Second)
-		f.advisesNone(f.pipeline, api.own, "healthy with the same values")
+		f.advisesNone(f.pipeline, api.own, "healthy with the same keys")
 		f.run("rollout accept cfg/defaults/", "", 0, "")
 		f.try(f.instances...)
 

@@ -292,7 +292,7 @@ func (c *fleetChange) sparesPartOfAService() bool {
 // show that the outage is over, so the change stays untested. The advice must not vouch for it, and must name the way out.
 func (w *world) checkHiddenByOutage(c *fleetChange) {
 	w.checkUntested(c)
-	if strings.Contains(c.output, "healthy with the same values") || !strings.Contains(c.output, "the change may be bad too") {
+	if strings.Contains(c.output, "healthy with the same keys") || !strings.Contains(c.output, "the change may be bad too") {
 		w.breaks(adviceHeals, "the pipeline must say that %s may be bad:\n%s", c.value, c.output)
 	}
 }

@@ -14,7 +14,7 @@ const (
 	whyHidden       = "you may not read all prefixes that the consumers follow"
 	whyNeverHealthy = "the service has never been healthy, so no good values are known"
 	whyNeverStable  = "no earlier values are known to be good. The service's log may show why it crashes"
-	whySameKeys     = "the service was healthy with the same values"
+	whySameKeys     = "the service was healthy with the same keys"
 	whyOneInstance  = "only one consumer has crashed so far, which may have other reasons"
 	whyBeganBefore  = "the crashes began before the suspected change"
 	whyForgotten    = "the store no longer has the values with which the service was healthy"
