@@ -29,6 +29,10 @@ type record struct {
 	Down   bool  `json:"down,omitempty"`   // the released values fail, or have never worked, and nobody is healthy
 	IdleMs int64 `json:"idleMs,omitempty"` // since when no instance runs; 0 while one does
 
+	// HasFleet says that several instances are older than a write that is on trial. If they all stop, that is rather a
+	// restart than the end of a short job, so the write still needs its canary.
+	HasFleet bool `json:"fleet,omitempty"`
+
 	// Recovers marks the write of the record that has ended Down. Nodes have given all writes before it to everybody,
 	// also those that came after the leader's decision.
 	Recovers bool `json:"recovers,omitempty"`

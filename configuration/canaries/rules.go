@@ -174,6 +174,28 @@ func (x *Index) advance(s *fsm.State, r *record, members []*member, c clock) {
 	}
 	r.Trials = slices.DeleteFunc(r.Trials, func(t trial) bool { return t.Values == nil })
 	n.beginTrials()
+	r.HasFleet = n.hasFleet()
+}
+
+// hasFleet stays true while the instances stop one by one, and for a while after that. Their successors are younger
+// than the write, so jobs that run side by side miss it only once.
+func (n *round) hasFleet() bool {
+	if n.IdleMs != 0 {
+		return n.HasFleet && !n.hasPassed(emptyFor, n.IdleMs)
+	}
+	older := 0
+	if i := slices.IndexFunc(n.Trials, func(t trial) bool { return t.Failure == nil }); i >= 0 {
+		writes := n.unreleased(n.s, n.Trials[i].Values)
+		for _, m := range n.running {
+			if len(writes) > 0 && m.created < writes[0] {
+				older++
+			}
+		}
+	}
+	if n.HasFleet {
+		return older > 0
+	}
+	return older > 1
 }
 
 // release adds all that anybody has passed with, and all that needs no canary.

@@ -112,7 +112,7 @@ func (h *holds) verdictFor(s *fsm.State, v Verdict, recordKey string, c Caller, 
 	case own == nil && c.Life == Starts && h.awaitsRestore(): // the store has no others that are known to work
 		gets = everything
 	case own == nil && h.awaitsRestore():
-	case h.IdleMs != 0 && !own.canTry():
+	case h.IdleMs != 0 && !h.HasFleet && !own.canTry():
 		gets = h.valuesWhileIdle(s)
 	case t == nil || t.Rests:
 	case own.refusesValues() && len(h.beyond(s, t.Values, h.free)) > 0: // it is about to rest
