@@ -166,7 +166,8 @@ func (k *Keeper) plan(s *fsm.State, service Service, members []*member, added ma
 		return u, true
 	}
 	a.after = max(r.Released.complete(), history.LastRestore(s))
-	if isOnTrial := len(r.Trials) > 0 && r.IdleMs == 0; isOnTrial || r.HasFleet {
+	isOnTrial := len(r.Trials) > 0 && r.IdleMs == 0
+	if isOnTrial || r.HasFleet {
 		a.dueAt = now.Add(watchInterval)
 	}
 	value, needsReports := r.encode(), len(r.Trials) > 0 || u.If == 0

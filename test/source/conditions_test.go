@@ -31,18 +31,14 @@ func mixedLines(f file) (lines []string) {
 	return slices.Compact(lines)
 }
 
-// If this fails, give a part of the new condition a name. To see the lines of a file, run the test with -v.
+// If this fails, give a part of the new condition a name, on a line of its own.
 func TestMixedConditionsDoNotSpread(t *testing.T) {
 	count := 0
 	for _, f := range readTree(t, "../..").files {
 		if f.test() || strings.HasPrefix(f.path, "test/") {
 			continue
 		}
-		lines := mixedLines(f)
-		count += len(lines)
-		if testing.Verbose() && len(lines) > 0 {
-			t.Log(strings.Join(lines, " "))
-		}
+		count += len(mixedLines(f))
 	}
 	switch {
 	case count > maxMixedLines:
