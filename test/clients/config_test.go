@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -67,7 +68,9 @@ func followsChanges(s *configService) {
 	s.awaitReport(p, wire.ConsumerTrying, bad)
 	p.says(s.t, "hunter2 is no mode")
 	refusal := s.awaitReport(p, wire.ConsumerRefused, bad)
-	if refusal.Reason == "" || strings.Contains(refusal.Reason, "hunter2") || refusal.Running >= bad {
+	// The release of the last write may have given it a later revision, with the bad write held back.
+	runsBad := refusal.Running >= bad && !slices.Contains(refusal.RunningHeld, bad)
+	if refusal.Reason == "" || strings.Contains(refusal.Reason, "hunter2") || runsBad {
 		s.t.Errorf("the report of the refusal is %+v", refusal)
 	}
 	again := s.put("web/mode", "hunter2") // the reason for the refusal may have passed
