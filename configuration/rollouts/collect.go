@@ -15,14 +15,18 @@ type scope struct {
 	prefix  string
 	rollout *Live // nil unless one is unfinished
 
-	older map[*service][]*comparison // results of olderCauses
-	stops map[*service]*serviceStops // results of stopsOf
-	works func() bool                // some consumer works with the keys under the prefix
-	stage *wire.StageProgress        // result of progress
+	older    map[*service][]*comparison // results of olderCauses
+	stops    map[*service]*serviceStops // results of stopsOf
+	released map[serviceChange]bool     // results of isReleased
+	works    func() bool                // some consumer works with the keys under the prefix
+	stage    *wire.StageProgress        // result of progress
 }
 
 func (f *Fleet) newScope(prefix string) *scope {
-	sc := &scope{Fleet: f, prefix: prefix, older: map[*service][]*comparison{}, stops: map[*service]*serviceStops{}}
+	sc := &scope{
+		Fleet: f, prefix: prefix,
+		older: map[*service][]*comparison{}, stops: map[*service]*serviceStops{}, released: map[serviceChange]bool{},
+	}
 	if r := Read(f.s, prefix); r.isUnfinished() {
 		sc.rollout = r
 	}
@@ -104,7 +108,7 @@ func (sc *scope) collect(i *instance, prefixes []string) facts {
 	if p.end == running {
 		lacksRestore := i.service.restored && sc.isDiscarded(p.Revision)
 		outdated := p.Revision > sc.s.Revision() || lacksRestore || sc.anyChanges(prefixes, func(c *changes) bool { return c.since(p.Revision, p.Held...) })
-		f.behind = outdated || sc.lacksHeld(p, prefixes)
+		f.behind = outdated || sc.lacksHeld(i, prefixes)
 		f.heldBack = f.behind && !outdated && sc.rollout.holdsBack()
 	}
 	f.prefixWorks = f.open != nil && sc.works()
@@ -152,11 +156,13 @@ func (f *Fleet) collectFailure(x *failure) *failureFacts {
 	}
 }
 
-// lacksHeld reports whether stages keep keys under the prefix from a process. Its refusal still counts if those
+// lacksHeld reports whether stages keep keys under the prefix from an instance. Its refusal still counts if those
 // keys have changed again.
-func (sc *scope) lacksHeld(p *process, prefixes []string) bool {
+func (sc *scope) lacksHeld(i *instance, prefixes []string) bool {
+	p, r := i.newest(), sc.rollout
 	return slices.ContainsFunc(p.version().held, func(revision uint64) bool {
-		if r := sc.rollout; r != nil && r.Changes > 0 && revision < r.Revision && p.version().has(r.Revision) {
+		changeCameFirst := r != nil && r.Changes > 0 && revision < r.Revision && p.version().has(r.Revision)
+		if changeCameFirst && !sc.isReleased(i.service, revision) {
 			return false // the write has failed at its canary, and the rollout judges only its own change
 		}
 		return sc.anyChanges(prefixes, func(c *changes) bool {
@@ -165,6 +171,17 @@ func (sc *scope) lacksHeld(p *process, prefixes []string) bool {
 			return isCurrent && !refusalCounts
 		})
 	})
+}
+
+// isReleased reports whether a canary has passed with a write, so that the rest of its service is about to get it.
+func (sc *scope) isReleased(s *service, write uint64) bool {
+	released, known := sc.released[serviceChange{s, write}]
+	if !known {
+		hasPassed := func(p *process) bool { return p.Stages && !sc.isForeign(p) && p.lastHealthy().has(write) }
+		released = slices.ContainsFunc(s.instances, func(i *instance) bool { return slices.ContainsFunc(i.processes, hasPassed) })
+		sc.released[serviceChange{s, write}] = released
+	}
+	return released
 }
 
 // relate adds what a failure has to do with the unfinished rollout, and returns f.
