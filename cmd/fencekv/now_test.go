@@ -1,9 +1,13 @@
 package main
 
 import (
+	"context"
+	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -52,5 +56,32 @@ func TestNowGivesUpAfterAMinute(t *testing.T) {
 			s.t.Errorf("it has waited for %s", took)
 		}
 		s.run("get app/name", "", 0, "^slow")
+	})
+}
+
+// If this fails, a kill switch exits with 9 although instances that start slowly are taking it in turns.
+func TestNowWaitsForSlowTurns(t *testing.T) {
+	const start, turn = 45 * time.Second, 70 * time.Second
+	inService(t, func(s *service) {
+		for n := range time.Duration(3) {
+			var listensAt atomic.Int64
+			restart := func(t *client.Tree) error {
+				if string(t.Keys["app/name"].Value) == "new" {
+					time.Sleep(n * turn)
+					listensAt.Store(time.Now().Add(start).UnixNano())
+				}
+				return nil
+			}
+			check := func(context.Context) error {
+				if time.Now().UnixNano() < listensAt.Load() {
+					return errors.New("connection refused")
+				}
+				return nil
+			}
+			trees := s.store.Connect(client.Config{}).Follow(s.t.Context(), "app/", client.Report(restart), client.Health(check, time.Minute))
+			go trees(func(*client.Tree, error) bool { return s.t.Context().Err() == nil })
+		}
+		time.Sleep(10 * time.Second)
+		s.run("put app/name new --now", "", 0, "All 3 consumers have the write")
 	})
 }

@@ -132,13 +132,13 @@ func (w *arrival) isWatched(ctx context.Context) bool {
 }
 
 // poll returns nil once the write is in one of some states. It outlasts outages, and gives up if no further consumer
-// takes the write within a timeout.
+// takes the write, or passes with it, within a timeout.
 func (w *arrival) poll(ctx context.Context, timeout time.Duration, final ...string) error {
 	var label atomic.Pointer[string]
 	label.Store(new("waiting for the consumers"))
 	defer w.app.Progress.ShowFunc(func() string { return *label.Load() })()
 
-	var most int64 // that have had it
+	var furthest int64
 	var err error
 	deadline := time.Now().Add(timeout)
 	for interval := firstPollInterval; ; interval = min(interval*3/2, maxPollInterval) {
@@ -146,8 +146,9 @@ func (w *arrival) poll(ctx context.Context, timeout time.Duration, final ...stri
 			if slices.Contains(final, w.last.State) {
 				return nil
 			}
-			if w.last.Have > most {
-				most, deadline = w.last.Have, time.Now().Add(timeout)
+			// A consumer that starts slowly takes two steps: it gets the write, and then it passes its check.
+			if steps := 2*w.last.Have - w.last.Failing; steps > furthest {
+				furthest, deadline = steps, time.Now().Add(timeout)
 			}
 			label.Store(new(w.last.Summary + " Ctrl-C ends only the waiting."))
 			w.tellFailure()
