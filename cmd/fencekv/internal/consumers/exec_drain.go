@@ -161,5 +161,3 @@ func (r *rollout) endWarmUp(failure error) {
 	}
 	r.endStart()
 }
-
-func (r *rollout) markUp() { r.drain.setUp(r.life.state != ending && !r.Over()) }

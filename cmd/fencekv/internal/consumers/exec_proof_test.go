@@ -2,6 +2,7 @@ package consumers
 
 import (
 	"fmt"
+	"path/filepath"
 	"testing"
 	"time"
 )
@@ -140,5 +141,26 @@ func TestCorrectionPassesFailingInstance(t *testing.T) {
 		}
 		f.pass(4 * time.Minute)
 		f.expect("corrected", 5)
+	})
+}
+
+// If this fails, a new instance gets requests before its program listens, or never gets any during an outage.
+func TestFirstStartAwaitsHealth(t *testing.T) {
+	withSlowFleet(t, 1, func(f *balancedFleet) {
+		i := f.instances[0]
+		expectReadyAfter := func(want time.Duration, when string) {
+			i.stop()
+			began := time.Now()
+			i.start(1, 0)
+			f.await((*balancedInstance).isReady)
+			if took := time.Since(began); took < want || took > want+2*time.Second {
+				f.Errorf("%s, the instance was ready after %s, want %s", when, took, want)
+			}
+		}
+		expectReadyAfter(f.startTime, "with saved values")
+		i.cache = filepath.Join(f.TempDir(), "cache")
+		expectReadyAfter(f.startTime, "without saved values")
+		f.outage.Store(true)
+		expectReadyAfter(time.Minute, "during an outage")
 	})
 }

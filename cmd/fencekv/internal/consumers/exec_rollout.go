@@ -42,6 +42,7 @@ type rollout struct {
 	drain      drain
 	warmUp     healthCheck // says when a process without a trial is ready
 	proof      proof
+	firstStart firstStart
 	turnIsUsed bool         // a trial has ended in this turn, so further changes need another one
 	failedWith *client.Tree // the keys of the last trial; nil unless it has failed, and the store may still have them
 
@@ -94,6 +95,7 @@ func (x *executor) rollOut(ctx context.Context, c *cli.Caller) (int, error) {
 	defer func() { r.health.stop() }()
 	defer r.warmUp.stop()
 	defer r.proof.stop()
+	defer r.firstStart.check.stop()
 	defer cancel()
 	code, err := r.supervise(ctx, c)
 	r.reportEnd(code, err)
@@ -163,6 +165,7 @@ func (r *rollout) supervise(ctx context.Context, c *cli.Caller) (int, error) {
 
 // run starts the command with the newest values, and returns when it has exited or can't work.
 func (r *rollout) run(ctx context.Context) error {
+	r.beginFirstStart()
 	if failure := r.try(r.newest); failure != nil {
 		if err := r.revert(ctx, failure); err != nil {
 			return err
@@ -274,6 +277,7 @@ func (r *rollout) idle() []event {
 		on(r.signaled, func(time.Time) { r.signaled = nil }),
 		on(r.health.result, r.endTrial),
 		on(r.warmUp.result, r.endWarmUp),
+		on(r.firstStart.check.result, r.endFirstStart),
 		on(r.proof.check.result, r.endProof),
 		on(r.proof.becomesLate, r.becomeLate),
 		on(r.proof.timeout, r.timeOutProof),
@@ -439,6 +443,7 @@ func (r *rollout) stop() {
 	r.drain.stopLeaving()
 	r.warmUp.stop()
 	r.proof.stop()
+	r.firstStart.check.stop()
 	r.health.stop()
 	r.failure = nil
 	if r.Process == nil {
