@@ -55,7 +55,7 @@ var samples = []struct {
 		"a": "1", "db/x": `[{"k":1}]`, "db/y": "2",
 	}},
 	{"repeats.yaml", "a: 1\nl: [x]\n...\n%YAML  1.2\n---\na: 1\nl: [x]\n", texts{"a": "1", "l": `["x"]`}},
-	{"lists.yaml", "numbers: [0x1f, +1, .5, 1., +1.5]\naxes: [x, y, N, nO]\n", texts{"numbers": "[31,1,0.5,1.0,1.5]", "axes": `["x","y","N","nO"]`}},
+	{"lists.yaml", "numbers: [0x1f, +1, .5, 1., +1.5]\naxes: [x, 'y', nO]\n", texts{"numbers": "[31,1,0.5,1.0,1.5]", "axes": `["x","y","nO"]`}},
 	{"bare.env", "2FA=on\nA=it's\nB=C:\\dir\\new\nC=^\\d+\\.\\d\nD=Server=h;Db=d;\nE=Tom & Jerry | 5\"\nF=['a','b']\nG=\"C:\\path\\.x\"\n", texts{
 		"2FA": "on", "A": "it's", "B": `C:\dir\new`, "C": `^\d+\.\d`, "D": "Server=h;Db=d;", "E": `Tom & Jerry | 5"`, "F": "['a','b']", "G": `C:\path\.x`,
 	}},

@@ -156,8 +156,8 @@ func (p *parser) yamlToJSON(n *yaml.Node) (v any, ok bool) {
 const unclearInList = "in a list means different things to different programs: put it in quotes if it is text, or else write it as in JSON"
 
 // oldBoolean matches the words that are booleans for the readers of YAML 1.1, and text for those of YAML 1.2.
-// It lacks y and n, which most of both read as text.
-var oldBoolean = lazy.Regexp(`^([Yy]es|YES|[Nn]o|NO|[Oo]n|ON|[Oo]ff|OFF)$`)
+// Many readers of both take y and n for text, but those of Kubernetes and Helm don't.
+var oldBoolean = lazy.Regexp(`^([YyNn]|[Yy]es|YES|[Nn]o|NO|[Oo]n|ON|[Oo]ff|OFF)$`)
 
 // jsonNumber matches the numbers of JSON.
 var jsonNumber = lazy.Regexp(`^-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?$`)

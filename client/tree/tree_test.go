@@ -318,6 +318,7 @@ func TestErrorsNameTheLine(t *testing.T) {
 	}{
 		{tree.YAML, "a: 1\nb: [1,\n010]\n", 3},
 		{tree.YAML, "a: 1\nb: [no]\n", 2},
+		{tree.YAML, "a: 1\nb: [x, y]\n", 2},
 		{tree.YAML, "a: 1\nb: [{a: 1,\na: 2}]\n", 3},
 		{tree.YAML, "a: 1\nb: !!str 1\n", 2},
 		{tree.YAML, "a: 1\n<<: 2\n", 2},
