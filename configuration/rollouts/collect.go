@@ -174,10 +174,15 @@ func (sc *scope) lacksHeld(i *instance, prefixes []string) bool {
 }
 
 // isReleased reports whether a canary has passed with a write, so that the rest of its service is about to get it.
+// That is rule 2 in the design of canaries.
 func (sc *scope) isReleased(s *service, write uint64) bool {
 	released, known := sc.released[serviceChange{s, write}]
 	if !known {
-		hasPassed := func(p *process) bool { return p.Stages && !sc.isForeign(p) && p.lastHealthy().has(write) }
+		needsCheck := slices.ContainsFunc(s.instances, func(i *instance) bool { return i.newest().end == running && i.newest().checksItself() })
+		hasPassed := func(p *process) bool {
+			counts := p.checksItself() || !needsCheck
+			return counts && p.Stages && !p.OnlyForks && !sc.isForeign(p) && p.lastHealthy().has(write)
+		}
 		released = slices.ContainsFunc(s.instances, func(i *instance) bool { return slices.ContainsFunc(i.processes, hasPassed) })
 		sc.released[serviceChange{s, write}] = released
 	}
