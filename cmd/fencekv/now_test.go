@@ -62,26 +62,40 @@ func TestNowGivesUpAfterAMinute(t *testing.T) {
 // If this fails, a kill switch exits with 9 although instances that start slowly are taking it in turns.
 func TestNowWaitsForSlowTurns(t *testing.T) {
 	const start, turn = 45 * time.Second, 70 * time.Second
-	inService(t, func(s *service) {
-		for n := range time.Duration(3) {
-			var listensAt atomic.Int64
-			restart := func(t *client.Tree) error {
-				if string(t.Keys["app/name"].Value) == "new" {
-					time.Sleep(n * turn)
-					listensAt.Store(time.Now().Add(start).UnixNano())
+	// As under exec, a start shows either as failed health checks, or as a trial without a result.
+	for name, trial := range map[string]time.Duration{"--health": 0, "--check": start} {
+		t.Run(name, func(t *testing.T) {
+			inService(t, func(s *service) {
+				for n := range time.Duration(3) {
+					var listensAt atomic.Int64
+					check := func(context.Context) error {
+						if time.Now().UnixNano() < listensAt.Load() {
+							return errors.New("connection refused")
+						}
+						return nil
+					}
+					c := s.store.Connect(client.Config{})
+					r := c.NewReporter(client.ReporterOptions{Prefixes: []string{"app/"}, Health: check})
+					go func() {
+						defer r.Close()
+						for tree, err := range c.Follow(s.t.Context(), "app/") {
+							if err != nil {
+								continue
+							}
+							if string(tree.Keys["app/name"].Value) == "new" {
+								time.Sleep(n * turn)
+								listensAt.Store(time.Now().Add(start).UnixNano())
+								r.Trying(tree)
+								time.Sleep(trial)
+							}
+							r.Healthy(tree)
+						}
+					}()
 				}
-				return nil
-			}
-			check := func(context.Context) error {
-				if time.Now().UnixNano() < listensAt.Load() {
-					return errors.New("connection refused")
-				}
-				return nil
-			}
-			trees := s.store.Connect(client.Config{}).Follow(s.t.Context(), "app/", client.Report(restart), client.Health(check, time.Minute))
-			go trees(func(*client.Tree, error) bool { return s.t.Context().Err() == nil })
-		}
-		time.Sleep(10 * time.Second)
-		s.run("put app/name new --now", "", 0, "All 3 consumers have the write")
-	})
+				time.Sleep(10 * time.Second)
+				s.run("put app/name new --now", "", 0, "All 3 consumers have the write")
+				time.Sleep(3 * turn) // until no instance is waiting for its turn
+			})
+		})
+	}
 }

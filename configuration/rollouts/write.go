@@ -196,6 +196,9 @@ func (w *spread) describe() *wire.WriteProgress {
 		switch {
 		case !w.has(c):
 			lacking = append(lacking, c)
+			if c.got && !c.rejects() {
+				p.Trying++
+			}
 		case !c.works:
 			failing = append(failing, c)
 		}

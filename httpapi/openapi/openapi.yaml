@@ -4407,6 +4407,7 @@ components:
             consumers: {type: integer, format: int64, description: How many follow one of its keys.}
             have: {type: integer, format: int64, description: "How many of those run it, or a later write of the same keys."}
             failing: {type: integer, format: int64, description: How many have it and fail their health check.}
+            trying: {type: integer, format: int64, description: "How many of the others have got it, and have no result yet."}
             lacking: {type: array, items: {type: string}, description: The names of at most 10 that lack it.}
             canaries:
               type: array

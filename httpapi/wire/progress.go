@@ -19,7 +19,8 @@ type WriteProgress struct {
 	Consumers int64    `json:"consumers"`         // that follow one of its keys
 	Have      int64    `json:"have"`              // of those: they run it, or a later write of the same keys
 	Failing   int64    `json:"failing,omitempty"` // of those that have it: their health check fails
-	Lacking   []string `json:"lacking,omitempty"` // names of at most 10 of the others
+	Trying    int64    `json:"trying,omitempty"`  // of the others: they have got it, and have no result yet
+	Lacking   []string `json:"lacking,omitempty"` // names of at most 10 of those who don't have it
 
 	Canaries []Canary `json:"canaries,omitempty"` // that try it, or that block it
 	Undo     []Undo   `json:"undo,omitempty"`     // if it is refused or blocked, the way back to the released values

@@ -50,7 +50,7 @@ any, put takes the key's lock for the duration of the write. It refuses with
 Programs that follow the key get the write after a canary has tried it. If you
 type the command, it shows their progress, and Ctrl-C ends only the waiting. A
 script doesn't wait. With --now, all get this write at once, and put waits for
-them. The exit code is then 9 if none has taken it for a minute.
+them. The exit code is then 9 if they make no progress for a minute.
 ` + help.Details + `
 A file that ends in .json, .yaml or .yml is stored with the matching content
 type, unless you give --content-type. Empty input is refused, because the

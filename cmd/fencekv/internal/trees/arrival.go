@@ -146,8 +146,8 @@ func (w *arrival) poll(ctx context.Context, timeout time.Duration, final ...stri
 			if slices.Contains(final, w.last.State) {
 				return nil
 			}
-			// A consumer that starts slowly takes two steps: it gets the write, and then it passes its check.
-			if steps := 2*w.last.Have - w.last.Failing; steps > furthest {
+			// A consumer that starts slowly takes up to three steps: it tries the write, runs it, and passes its check.
+			if steps := w.last.Trying + 3*w.last.Have - w.last.Failing; steps > furthest {
 				furthest, deadline = steps, time.Now().Add(timeout)
 			}
 			label.Store(new(w.last.Summary + " Ctrl-C ends only the waiting."))
