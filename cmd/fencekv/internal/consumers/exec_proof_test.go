@@ -164,3 +164,30 @@ func TestFirstStartAwaitsHealth(t *testing.T) {
 		expectReadyAfter(time.Minute, "during an outage")
 	})
 }
+
+// If this fails, a write during the first start lets requests in too early, or a busy key keeps them out for ever.
+func TestWritesDuringFirstStart(t *testing.T) {
+	withSlowFleet(t, 1, func(f *balancedFleet) {
+		i := f.instances[0]
+		i.stop()
+		i.start(1, 0)
+		f.pass(f.startTime - 5*time.Second)
+		f.release("new")
+		f.await((*balancedInstance).isReady)
+		if p := i.program.Load(); p.mode != "new" || !p.listens() {
+			f.Errorf("the instance is ready with %q, and listens: %t", p.mode, p.listens())
+		}
+
+		i.stop()
+		f.outage.Store(true)
+		began := time.Now()
+		i.start(1, 0)
+		for n := 0; !i.isReady() && time.Since(began) < 3*time.Minute; n++ {
+			f.release(fmt.Sprint("newer", n))
+			f.pass(25 * time.Second)
+		}
+		if !i.isReady() {
+			f.Error("the instance is still out after three minutes")
+		}
+	})
+}

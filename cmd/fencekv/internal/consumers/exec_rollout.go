@@ -412,6 +412,7 @@ func (r *rollout) restart(c *configuration) (err error) {
 	r.running = c
 	r.checked.Store(c)
 	r.cfg.ForgetHealthResults()
+	r.firstStart.allow(r.reporter.HealthyWithin())
 	r.life.resume()
 	r.Process, err = r.app.Host.Start(proc.Command{
 		Path: r.path, Argv: r.cfg.argv, Env: c.env, Grace: r.cfg.killAfter,
