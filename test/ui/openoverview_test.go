@@ -150,3 +150,18 @@ func TestOverviewThroughIncident(t *testing.T) {
 		t.Errorf("the status doesn't match %s:\n%s", want, status)
 	}
 }
+
+// If this fails, the console shows the node's placeholder as the reason for an abort.
+func TestAbortWithoutReason(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t, 1).Nodes[0]
+	harness.Await(t, "cluster level 6", func() bool { return n.Status(t).Level >= 6 })
+	good := commit(t, n.Client, "app/billing/", "First values", map[string]string{"workers": "4"})
+	_, killPipeline := (&billing{t: t, node: n}).beginRollout(good)
+	killPipeline()
+	stuck := harness.Decode[wire.RolloutStatus](t, n.Send(t, "GET", "/v1/rollouts/app/billing/", nil, nil)).Rollout
+	harness.Decode[wire.Committed](t, n.Send(t, "POST", wire.RouteAbort+"app/billing/", nil, wire.EndRollout{Token: stuck.Token}))
+	p := open(t, n.URL+"/ui/")
+	p.see("rollback to revision")
+	p.seeNo("it was aborted")
+}

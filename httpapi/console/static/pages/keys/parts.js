@@ -41,7 +41,7 @@ export const NO_ABORT_REASON = "it was aborted";
 
 export function reasonOf({ reason }) {
   const [, words, at, rest] = reason?.match(/^(rollback (?:to|of) revision) (\d+)(.*)$/s) ?? [];
-  if (at) return [numbered(words, at), rest];
+  if (at) return [numbered(words, at), rest !== `: ${NO_ABORT_REASON}` && rest];
   return reason || h("span", { class: "muted" }, "No reason given");
 }
 
