@@ -190,7 +190,8 @@ func (n *round) fillPlace(place int, last *member) {
 		isReported := false
 		if last != nil {
 			hasBegun := n.hasBegun(last, t)
-			if last.isOrderly && !hasBegun && t.Failure == nil { // it has tried nothing
+			isExplained := last.isOrderly || last.refusesValues()
+			if isExplained && !hasBegun && t.Failure == nil { // it has tried nothing
 				t.Values = nil
 				return
 			}

@@ -172,7 +172,11 @@ func (x *Index) advance(s *fsm.State, r *record, members []*member, c clock) {
 			n.watch(i)
 		}
 	}
+	watched := len(r.Trials)
 	r.Trials = slices.DeleteFunc(r.Trials, func(t trial) bool { return t.Values == nil })
+	if r.Down && len(r.Trials) < watched { // nobody tries those writes any more, so they need no canary
+		n.backlog = x.readBacklog(s, r)
+	}
 	n.beginTrials()
 	r.HasFleet = n.hasFleet()
 }
