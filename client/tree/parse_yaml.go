@@ -144,16 +144,16 @@ func (p *parser) yamlToJSON(n *yaml.Node) (v any, ok bool) {
 		if number, isFinite := document.ParseNumber(n.Value); isFinite && yamlNumber().MatchString(n.Value) {
 			return number, true
 		}
-		p.fail(n.Line, "the number at column %d %s", n.Column, unclearInList)
+		p.fail(n.Line, "the number at column %d %s write it as in JSON", n.Column, unclearInList)
 		return nil, false
 	case isPlain && oldBoolean().MatchString(n.Value):
-		p.fail(n.Line, "%s %s", n.Value, unclearInList)
+		p.fail(n.Line, "%s %s write true or false", n.Value, unclearInList)
 		return nil, false
 	}
 	return n.Value, true
 }
 
-const unclearInList = "in a list means different things to different programs: put it in quotes if it is text, or else write it as in JSON"
+const unclearInList = "in a list means different things to different programs: put it in quotes if it is text, or else"
 
 // oldBoolean matches the words that are booleans for the readers of YAML 1.1, and text for those of YAML 1.2.
 // Many readers of both take y and n for text, but those of Kubernetes and Helm don't.
