@@ -40,6 +40,8 @@ type execConfig struct {
 	checkTimeout time.Duration
 	readyAddress string        // of the readiness endpoint; empty without one
 	drainTime    time.Duration // 0 without the endpoint
+
+	readyByHealth bool // only --health can say when the first process may get requests
 }
 
 func ExecCommand(a *cli.App) *cobra.Command {

@@ -161,3 +161,7 @@ func (r *rollout) endWarmUp(failure error) {
 	}
 	r.endStart()
 }
+
+func (r *rollout) markUp() {
+	r.drain.setUp(r.life.state != ending && !r.Over() && !r.firstStart.isAwaited())
+}

@@ -199,7 +199,7 @@ func (i *balancedInstance) start(parallel, lock int) {
 		readyAddress: "unused", drainTime: testDrain,
 	}
 	if cfg.check == "" {
-		cfg.healthyAfter = 10 * time.Second
+		cfg.healthyAfter, cfg.readyByHealth = 10*time.Second, true
 	}
 	cmd := &cobra.Command{}
 	cfg.Define(cmd)

@@ -46,7 +46,7 @@ func (p *proof) stop() {
 // endStart is for a process that has passed --healthy-after and --check, or doesn't need to.
 func (r *rollout) endStart() {
 	if r.proof.state == notOwed {
-		r.beginServing()
+		r.markUp()
 		r.passTrial()
 		return
 	}

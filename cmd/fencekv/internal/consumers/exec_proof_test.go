@@ -144,7 +144,7 @@ func TestCorrectionPassesFailingInstance(t *testing.T) {
 	})
 }
 
-// If this fails, a new instance gets requests before its program listens, or never gets any during an outage.
+// If this fails, a new instance gets requests before its program listens or long after, or never gets any during an outage.
 func TestFirstStartAwaitsHealth(t *testing.T) {
 	withSlowFleet(t, 1, func(f *balancedFleet) {
 		i := f.instances[0]
@@ -160,6 +160,8 @@ func TestFirstStartAwaitsHealth(t *testing.T) {
 		expectReadyAfter(f.startTime, "with saved values")
 		i.cache = filepath.Join(f.TempDir(), "cache")
 		expectReadyAfter(f.startTime, "without saved values")
+		f.startTime = time.Second
+		expectReadyAfter(f.startTime, "with a quick program")
 		f.outage.Store(true)
 		expectReadyAfter(time.Minute, "during an outage")
 	})

@@ -66,6 +66,7 @@ func (c *execConfig) completeReadiness(cmd *cobra.Command) error {
 	case c.MaxParallel == 0:
 		return errors.New("--ready-listen with --max-parallel 0 would take all instances out at once\nGive --max-parallel a number below that of the instances")
 	}
+	c.readyByHealth = c.HasHealthCheck() && c.check == "" && !cmd.Flag("healthy-after").Changed
 	// --check would wait for itself, and --health would take each drain for a sickness.
 	for _, flag := range []string{"check", "health"} {
 		for _, address := range ownAddresses(c.readyAddress) {

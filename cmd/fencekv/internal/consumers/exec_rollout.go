@@ -149,7 +149,7 @@ func (r *rollout) supervise(ctx context.Context, c *cli.Caller) (int, error) {
 	first := r.newest
 	err := r.run(ctx)
 	if changed := r.findOpenChange(ctx, c, first, err); changed != nil {
-		cli.Notef(r.app, "fencekv: the command has failed without the change of an open rollout, so it tries that change\n")
+		cli.Notef(r.app, "fencekv: the command has failed without a change that was held back, so it tries that change\n")
 		if err != nil { // it is gone already
 			r.Process = nil
 		}
@@ -412,7 +412,6 @@ func (r *rollout) restart(c *configuration) (err error) {
 	r.running = c
 	r.checked.Store(c)
 	r.cfg.ForgetHealthResults()
-	r.firstStart.allow(r.reporter.HealthyWithin())
 	r.life.resume()
 	r.Process, err = r.app.Host.Start(proc.Command{
 		Path: r.path, Argv: r.cfg.argv, Env: c.env, Grace: r.cfg.killAfter,
@@ -429,6 +428,9 @@ func (r *rollout) restart(c *configuration) (err error) {
 		}
 		r.secrets.Add(c.tree)
 		r.health = r.checkHealth(trial, c.env)
+	}
+	if err == nil && r.firstStart.isAwaited() {
+		r.awaitFirstPass()
 	}
 	awaitsStart := r.cfg.readyAddress != "" || r.proof.state != notOwed
 	if err == nil && !r.onTrial() && awaitsStart {
