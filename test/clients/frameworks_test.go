@@ -46,13 +46,14 @@ func TestGunicorn(t *testing.T) {
 		s.check(err)
 		return mode, worker
 	}
+	consumerOf := func(worker int) *consumer { return &consumer{name: fmt.Sprint(master.name, ":", worker)} }
 	serves := func(want string) int {
 		t.Helper()
 		mode, worker := get()
 		if mode != want {
 			t.Fatalf("the worker runs %q, want %q", mode, want)
 		}
-		s.awaitReport(&consumer{name: fmt.Sprint(master.name, ":", worker)}, wire.ConsumerHealthy, 0)
+		s.awaitReport(consumerOf(worker), wire.ConsumerHealthy, 0)
 		return worker
 	}
 
@@ -77,9 +78,10 @@ func TestGunicorn(t *testing.T) {
 	s.run("", "rollout", "abort", s.root+"web/", "--yes")(0, "")
 	ended(9, "abort")
 	harness.Await(t, "the undo arrives", func() bool { mode, _ := get(); return mode == "better" })
-	serves("better")
+	third := serves("better")
 
-	refusesWithoutValues(s, master, "raised ValidationError")
+	// The worker is also the canary of writes without a rollout, because it is younger than the master.
+	refusesWithoutValues(s, consumerOf(third), "raised ValidationError")
 	s.check(master.cmd.Process.Signal(syscall.SIGTERM))
 	receive(t, "the exit", master.shown)
 	s.checkFarewells(4)
