@@ -235,28 +235,35 @@ func TestFullDisk(t *testing.T) {
 			for _, n := range out {
 				disks[n].Empty()
 			}
-			supervise(t, c)
+			supervise(t, c, l.prefix+"-freed")
 			l.progress(t, 10)
 			l.end(t, c, book, count)
 		}
 	}
 }
 
-// supervise waits until all nodes are ready, and restarts those that end. A node can still end now,
-// because of an error from when its disk was full.
-func supervise(t *testing.T, c *harness.Cluster) {
+// supervise restarts the nodes that end, until all are ready and have stored a new key. Being ready is not
+// enough. If a node couldn't begin a segment while its disk was full, it only ends at its next entry.
+func supervise(t *testing.T, c *harness.Cluster, newKey string) {
 	t.Helper()
-	harness.Await(t, "all nodes to be ready", func() bool {
-		ready := true
+	harness.Await(t, "all nodes to be ready and store "+newKey, func() bool {
+		done := true
 		for _, n := range c.Nodes {
 			if !n.Runs() {
 				n.AwaitEnd()
 				n.Start()
 			}
-			ready = ready && n.Ready()
+			done = done && n.Ready() && stores(n, newKey)
 		}
-		return ready
+		return done
 	})
+}
+
+// stores writes key through n, and reports whether n has it in its own state.
+func stores(n *harness.Node, key string) bool {
+	_, _ = n.Try("PUT", harness.KV(key), nil, "v") // an earlier write will do
+	a, err := n.Try("GET", harness.KV(key)+"?consistency=stale", nil, nil)
+	return err == nil && a.Status == 200
 }
 
 // stopsOrStalls writes until the full disks have an effect: a node ends or falls behind, or the
