@@ -6,7 +6,7 @@ require (
 	github.com/aws/aws-sdk-go-v2 v1.52.2
 	github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager v1.0.0
 	github.com/aws/aws-sdk-go-v2/service/s3 v1.119.10
-	github.com/fencekv/fencekv v0.13.0
+	github.com/fencekv/fencekv v0.14.0
 	github.com/fsouza/fake-gcs-server v1.56.1
 	github.com/johannesboyne/gofakes3 v1.4.0
 	gocloud.dev v0.51.0

@@ -6,7 +6,7 @@
 
   <groupId>io.fencekv</groupId>
   <artifactId>fencekv</artifactId>
-  <version>0.13.0</version>
+  <version>0.14.0</version>
 
   <name>fencekv</name>
   <description>Locks with fencing tokens, keys and watches: the Java client of fencekv</description>

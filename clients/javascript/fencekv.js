@@ -29,7 +29,7 @@ export { bytesOf } from "./lib/encoding.js";
 export { FencekvError, LockHeldError, LockLostError, OutcomeUnknownError } from "./lib/errors.js";
 export { isConfidential } from "./lib/nodes.js";
 
-export const VERSION = "0.13.0";
+export const VERSION = "0.14.0";
 
 const LIST_ATTEMPTS = 5; // of listAll, if its revision is gone before the last page
 

@@ -6,7 +6,7 @@
 
   <groupId>io.fencekv</groupId>
   <artifactId>fencekv-spring-boot-starter</artifactId>
-  <version>0.13.0</version>
+  <version>0.14.0</version>
 
   <name>fencekv-spring-boot-starter</name>
   <description>Configuration and fenced ShedLock jobs for Spring Boot 3.5 and 4</description>

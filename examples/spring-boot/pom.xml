@@ -22,7 +22,7 @@
     <dependency>
       <groupId>io.fencekv</groupId>
       <artifactId>fencekv-spring-boot-starter</artifactId>
-      <version>0.13.0</version>
+      <version>0.14.0</version>
     </dependency>
     <dependency>
       <groupId>net.javacrumbs.shedlock</groupId>

@@ -3,4 +3,4 @@ package version
 
 // Number is the version of the binary, the packages and the clients. The manifests and the clients
 // for Python and JavaScript have to repeat it, and a test names each file that differs.
-const Number = "0.13.0"
+const Number = "0.14.0"

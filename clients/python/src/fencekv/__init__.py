@@ -37,7 +37,7 @@ from ._register import Registration
 from ._types import Check, Delete, Entry, Event, Fate, Put, Receipt, Request, Tree
 from ._watch import Watch
 
-__version__ = "0.13.0"
+__version__ = "0.14.0"
 
 __all__ = [
     "AccessError",
