@@ -40,6 +40,7 @@ func Releases() []Release {
 		{Version: "0.10.0", Commit: "0157e4b5", Toolchain: "go1.26.12", Format: 10, Level: 6},
 		{Version: "0.11.0", Commit: "8343d161", Toolchain: "go1.26.12", Format: 10, Level: 6},
 		{Version: "0.12.0", Commit: "1cfd2d98", Toolchain: "go1.27.5", Format: 10, Level: 7},
+		{Version: "0.13.0", Commit: "4f96d102", Toolchain: "go1.27.5", Format: 10, Level: 8},
 	}
 }
 
