@@ -2,6 +2,7 @@ package redact
 
 import (
 	"bytes"
+	"encoding/base64"
 	"iter"
 	"regexp"
 	"slices"
@@ -257,6 +258,9 @@ func lookOf(text []byte) look {
 	if isGrouped().Match(text) && !measure(text).isWords() {
 		found = ambiguous
 	}
+	if isEncodedLogin(text) {
+		found = ambiguous
+	}
 	for run := range bytes.FieldsFuncSeq(text, isOutsideRun) {
 		found = max(found, lookOfRun(run))
 		if m := measure(run); m.isMixed() && m.pieces > 1 && !m.isWords() { // punctuation can cut a token into short runs
@@ -267,6 +271,14 @@ func lookOf(text []byte) look {
 		return random
 	}
 	return found
+}
+
+var isLogin = lazy.Regexp(`^[!-9;-~]+:[ -~]+$`)
+
+// isEncodedLogin reports whether text is user:password in base64, as Docker and npm keep a login.
+func isEncodedLogin(text []byte) bool {
+	decoded, err := base64.RawStdEncoding.AppendDecode(nil, text)
+	return err == nil && isLogin().Match(decoded)
 }
 
 // lookOfRun judges a run of letters and digits.
@@ -287,11 +299,12 @@ func lookOfRun(run []byte) look {
 	}
 	// Without capitals to divide them, random letters often pass for words. But digits divide them often.
 	isScattered := m.pieces >= 3 && !m.isWords()
+	isGibberish := len(run) >= minRandom && !m.isWords()
 	isLong := len(run) >= minSingleCase
 	switch {
 	case isLong && isScattered, isLong && m.pieces >= 8:
 		return random
-	case len(run) >= minRandom, isScattered, m.pieces >= 4:
+	case isGibberish, isScattered, m.pieces >= 4:
 		return ambiguous
 	}
 	return ordinary

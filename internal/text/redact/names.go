@@ -16,7 +16,8 @@ const (
 	suggestive      // openai_key, webhook: even a UUID or a short random word is one
 	related         // client_secret_eu, reset_password: all but plain words is one
 	credential      // api_token: all text is one
-	password        // db_password: even a number is one
+	likely          // db_pass, client_secret: so is a number that is too long for a count
+	password        // db_password: even a short number is one
 )
 
 // maxName is how much of the end of a name counts.
@@ -35,9 +36,11 @@ const (
 )
 
 var (
-	endsInPassword   = newNamePattern("pass", passwordWords+qualifiers)
-	endsInCredential = newNamePattern("pass pw secret token cred key auth psk salt pepper mnemonic phrase hash community cookie",
-		`(?:`+shortPassword+`|`+secretWords+`|authorization|app_?key|(?:basic_?|master)auth|`+otherSecrets+`)`+qualifiers+
+	endsInPassword = newNamePattern("pass", passwordWords+qualifiers)
+	// Vault's secret ID is the password of a role. Elsewhere, a secret ID is the name of a secret.
+	endsInLikely     = newNamePattern("pass pw secret", `(?:`+shortPassword+`|secret|(?:^|[_/])(?:vault|approle)[_/]secret_?id)`+qualifiers)
+	endsInCredential = newNamePattern("secret token cred key auth pass psk salt pepper mnemonic phrase hash community cookie",
+		`(?:`+secretWords+`|authorization|app_?key|(?:basic_?|master)auth|`+otherSecrets+`)`+qualifiers+
 			`|(?:passwords|api_?keys)/[^/]+$`)
 	// namesNoCredential has the names that only end like one: a word such as bypass, a directive of nginx, the name
 	// of a Kubernetes Secret, or a token of a language model.
@@ -55,7 +58,7 @@ var (
 		`(?:pass[a-z]*|pwd|secret|token|credential|key)s?_(?:[^/]*_)?(?:file|path|dir|url|uri|endpoint|host|name|id|ref|arn|key|env|var|`+
 			`field|header|param|attribute|column|type|format|mode|method|policy|alg|algorithm|encoder|encoding|encryption|hasher|scheme|provider|source|`+
 			`store|backend|manager|command|cmd|regex|pattern|prefix|label|prompt|hint|text|message|subject|template|issuer|audience|scope|version|`+
-			`length|size|min|max|ttl|age|timeout|expiry|expiration|lifetime|days|seconds|cost|rounds|limit|count|attempts|through|`+
+			`length|size|min|max|ttl|age|timeout|expiry|expiration|lifetime|days|seconds|cost|rounds|iteration|limit|count|attempts|through|`+
 			`rotation|reset|enabled|filter)s?(?:_|$)`)
 
 	namesPublic = newNamePattern("id commit sha md5 h1 digest checksum hash tag print integrity rev version ref image release build name arn bucket object tenant audience zone key",
@@ -79,6 +82,8 @@ func roleOf(name string) role {
 		return related
 	case endsInPassword.matches(name):
 		return password
+	case endsInLikely.matches(name):
+		return likely
 	case endsInCredential.matches(name):
 		return credential
 	case namesSecretID.matches(name):
@@ -87,7 +92,7 @@ func roleOf(name string) role {
 	if !describes.matches(name) {
 		switch {
 		case qualifiesPassword.matches(name):
-			return credential
+			return likely
 		case qualifiesSecret.matches(name):
 			return related
 		}
@@ -132,6 +137,7 @@ var (
 	isSwitch = lazy.Regexp(`(?i)^(?:true|false|yes|no|on|off|null|none|enabled?|disabled?|required|optional|include|omit|same-origin|bearer|basic|x-oauth-basic|\[\]|\{\}|)$`)
 	// isLongInteger matches more digits than a count or a timeout has.
 	isLongInteger = lazy.Regexp(`^\d{12,}$`)
+	isPIN         = lazy.Regexp(`^\d{4,}$`)
 	isNumber      = lazy.Regexp(`^-?\d[\d._]*$`)
 	// isDuration also knows the forms of ISO 8601 and "30 days".
 	isDuration = lazy.Regexp(`^(?:(?:\d{1,8}(?:\.\d+)? ?(?:[nuµm]?s|[mhdwy]|(?:sec|second|min|minute|hour|day|week|month|year)s?))+|P(?:\d+[YMWD])*T?(?:\d+[DHMS])+)$`)
@@ -157,6 +163,8 @@ func (r role) hides(value []byte) bool {
 		return true
 	case isSwitch().Match(value), isReference().Match(value):
 		return false
+	case r == likely && isPIN().Match(value):
+		return true
 	case isNumber().Match(value):
 		return r == password || isLongInteger().Match(value)
 	case isDuration().Match(value):
