@@ -141,9 +141,7 @@ func (p *parser) yamlToJSON(n *yaml.Node) (v any, ok bool) {
 	case isPlain && jsonNumber().MatchString(n.Value):
 		return json.Number(n.Value), true
 	case isPlain && (n.Tag == intTag || n.Tag == floatTag):
-		if number, isFinite := document.ParseNumber(n.Value); isFinite && yamlNumber().MatchString(n.Value) {
-			return number, true
-		}
+		// JSON can't keep its spelling, and a program may read +14155550100 or 0x00ff as text.
 		p.fail(n.Line, "the number at column %d %s write it as in JSON", n.Column, unclearInList)
 		return nil, false
 	case isPlain && oldBoolean().MatchString(n.Value):

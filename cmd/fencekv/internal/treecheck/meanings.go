@@ -91,6 +91,10 @@ func describeMeaning(t treefile.Tree, m treefile.OtherMeaning) string {
 		}
 		return fmt.Sprintf("document %d is only for a Spring profile, but all documents make one tree, so everybody would get its settings. %s", m.Profile, advice)
 	}
+	if m.HasModifier {
+		return fmt.Sprintf("%s has a variable such as ${NAME:-default}, which reaches programs as text. "+
+			"Write its value instead. If you mean the text, put it in single quotes", textfile.Quote(m.Key))
+	}
 	return fmt.Sprintf("%s has a variable such as %s, which reaches programs as text. "+
 		"To replace it by the value of an earlier line, add %s. If you mean the text, put it in single quotes",
 		textfile.Quote(m.Key), cmp.Or(term.Mark(m.MayBeText, "$NAME"), "${NAME}"), t.Wording.Set(t.ExpandSetting, ""))

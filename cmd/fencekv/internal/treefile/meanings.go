@@ -22,7 +22,8 @@ type OtherMeaning struct {
 	Key     string // whose value has a variable
 	Profile int    // the number of a document that is only for a Spring profile
 
-	MayBeText bool // the value has only a $word, as passwords do, and no ${NAME}
+	MayBeText   bool // the value has only a $word, as passwords do, and no ${NAME}
+	HasModifier bool // it has a variable such as ${NAME:-default}, which only a shell can replace
 }
 
 // profileKey matches the keys with which Spring makes a document depend on a profile or a platform.
@@ -34,7 +35,10 @@ var (
 	// literalStatement matches a statement of a .env file in which no reader replaces anything.
 	literalStatement = lazy.Regexp(`^[^=]*=[ \t]*(?s:'|"(?:[^"\\$]|\\.|\$+(?:[^{A-Za-z_"\\$]|\\.))*\$*")`)
 
-	// These are like the two above, for the form ${NAME} alone.
+	// modifiedVariable matches the start of ${NAME:-default}, ${NAME#prefix} and their like.
+	modifiedVariable = lazy.Regexp(`\$\{\w*[^\w.}]`)
+
+	// These are like the first two, for the form ${NAME} alone.
 	bracedVariable    = lazy.Regexp(`\$\{[A-Za-z_][^}]*\}`)
 	unbracedStatement = lazy.Regexp(`^[^=]*=[ \t]*(?s:"(?:[^"\\$]|\\.|\$+(?:[^{"\\$]|\\.))*\$*")`)
 )
@@ -78,7 +82,10 @@ func (t *Tree) findVariables(file string, text []byte, keys map[int]string) {
 	for line := 1; len(text) > 0; line++ {
 		if key, found := keys[line]; found && !literalStatement().Match(text) {
 			mayBeText := !bracedVariable().Match(t.Tree[key].Data) || unbracedStatement().Match(text)
-			t.Meanings = append(t.Meanings, OtherMeaning{File: file, First: line, Last: line, Line: line, Key: key, MayBeText: mayBeText})
+			t.Meanings = append(t.Meanings, OtherMeaning{
+				File: file, First: line, Last: line, Line: line, Key: key,
+				MayBeText: mayBeText, HasModifier: modifiedVariable().Match(t.Tree[key].Data),
+			})
 		}
 		_, text, _ = bytes.Cut(text, []byte("\n"))
 	}
