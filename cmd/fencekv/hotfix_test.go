@@ -126,6 +126,43 @@ func TestHistoryWithoutMarks(t *testing.T) {
 	})
 }
 
+// If this fails, the next apply turns on again what a transaction of the same caller has turned off.
+func TestTransactionIsHotfix(t *testing.T) {
+	for name, c := range map[string]struct {
+		isApplied bool // or else no write before the transaction has a mark
+		options   []client.WriteOption
+	}{
+		"ordinary":                       {true, nil},
+		"urgent":                         {true, []client.WriteOption{client.Now()}},
+		"urgent, before the first apply": {false, []client.WriteOption{client.Now()}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inShop(t, func(s *shop) {
+				const file = "{pay: true, ship: true}"
+				if c.isApplied {
+					s.fencekv("apply - shop/"+s.asAdmin, file, 0, "")
+				} else {
+					s.fencekv("put shop/pay true"+s.asAdmin, "", 0, "")
+					s.fencekv("put shop/ship true"+s.asAdmin, "", 0, "")
+				}
+				ctx, kv := t.Context(), s.admin()
+				lease, err := kv.Lock(ctx, "shop/", client.LockOptions{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				off := func(key string) client.Op { return client.PutOp(key, []byte("false"), client.Condition{}) }
+				_, err = kv.Txn(ctx, "shop/", []client.Op{off("shop/pay"), off("shop/ship")}, append(c.options, lease.Fence())...)
+				if err := errors.Join(err, lease.Release(ctx)); err != nil {
+					t.Fatal(err)
+				}
+				s.fencekv("apply - shop/"+s.asAdmin, file, wire.ExitUsage, "(?s)would revert .*hotfix.*shop/pay.*shop/ship")
+				s.fencekv("get shop/pay"+s.asAdmin, "", 0, "^false")
+				s.fencekv("apply - shop/ --replace-hotfix pay --replace-hotfix ship"+s.asAdmin, file, 0, "")
+			})
+		})
+	}
+}
+
 // If this fails, apply or import reverts a hotfix that has arrived while it waited for the lock.
 func TestHotfixDuringWaitForLock(t *testing.T) {
 	for command, want := range map[string]struct {

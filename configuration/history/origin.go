@@ -72,10 +72,12 @@ func OriginOf(w *wire.ValueMeta, c Circumstances) Origin {
 		return ByHand
 	case rollback == ToRevision && slices.Contains(unmarkedUndos, why):
 		return ByUndo
-	case rollback != NoRollback, w.Token == 0: // every plan has a token
+	case rollback != NoRollback, w.Token == 0, w.Now: // every plan has a token, and none is urgent
+		return ByHand
+	case c.FollowsMark:
 		return ByHand
 	case c.IsBulk: // an import of 0.12.0, or an apply of 0.11.0
-	case c.FollowsMark, c.HasKeyLock:
+	case c.HasKeyLock:
 		return ByHand
 	case isApplier:
 		return ProbablyByApplier

@@ -30,7 +30,9 @@ func TestOriginOf(t *testing.T) {
 		"without a token":       {wire.ValueMeta{}, Circumstances{IsBulk: true}, ByHand},
 		"unmarked rollback":     {wire.ValueMeta{Token: 1, Reason: "rollback to revision 7: slow"}, Circumstances{IsBulk: true}, ByHand},
 		"rollback of a key":     {wire.ValueMeta{Token: 1, Reason: "rollback to v1: the rollout failed"}, Circumstances{}, ByHand},
-		"import of 0.12.0":      {wire.ValueMeta{Token: 1, RequestID: "1.1"}, Circumstances{IsBulk: true, FollowsMark: true}, ByApplier},
+		"import of 0.12.0":      {wire.ValueMeta{Token: 1, RequestID: "1.1"}, Circumstances{IsBulk: true}, ByApplier},
+		"transaction":           {wire.ValueMeta{Token: 1}, Circumstances{IsBulk: true, FollowsMark: true}, ByHand},
+		"urgent transaction":    {wire.ValueMeta{Token: 1, Now: true}, Circumstances{IsBulk: true}, ByHand},
 		"one key with 0.11.0":   {wire.ValueMeta{Token: 1}, Circumstances{}, ProbablyByApplier},
 	} {
 		c.Applier = Author{Principal: wire.Anonymous}

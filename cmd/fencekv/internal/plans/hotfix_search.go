@@ -329,7 +329,10 @@ func (s *hotfixSearch) originOf(w *wire.ValueMeta, c history.Circumstances) hist
 
 // writeOf returns what all writes of a change have in common.
 func writeOf(c *wire.TreeChange) *wire.ValueMeta {
-	return &wire.ValueMeta{Revision: c.Revision, Token: c.Token, Holder: c.Holder, RequestID: c.RequestID, Author: c.Author, Person: c.Person, Reason: c.Reason}
+	return &wire.ValueMeta{
+		Revision: c.Revision, Token: c.Token, Holder: c.Holder, RequestID: c.RequestID, Now: c.Now,
+		Author: c.Author, Person: c.Person, Reason: c.Reason,
+	}
 }
 
 // minPipelineChanges tells a pipeline from on-call, whose few tries can be most of the changes of a young prefix.
