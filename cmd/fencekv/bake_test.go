@@ -99,19 +99,19 @@ func TestStopsBeforeFirstPassFailChange(t *testing.T) {
 	}
 }
 
-// If this fails, a batch job undoes a good change by coming to its end, or a target passes without its bake.
+// If this fails, a batch job undoes a good change by coming to its end, or apply doesn't name that job.
 func TestJobEndsDuringBake(t *testing.T) {
 	for name, test := range map[string]struct {
 		flags   string
 		servers int
 		most    time.Duration
-		code    int
 		says    string
 	}{
-		"alone":                 {"", 0, 70 * time.Second, 0, "rolled out"},
-		"beside a service":      {"", 2, 130 * time.Second, 0, "rolled out: 2 of 2"},
-		"as the only canary":    {" --stages 1", 2, 210 * time.Second, 0, "rolled out: 2 of 2"},
-		"in a required rollout": {" --rollout", 2, 12 * time.Minute, wire.ExitRollout, "job .* has stopped with the new values"},
+		"alone":                 {"", 0, 70 * time.Second, "rolled out"},
+		"beside a service":      {"", 2, 130 * time.Second, "rolled out: 2 of 2"},
+		"as the only canary":    {" --stages 1", 2, 210 * time.Second, "rolled out: 2 of 2"},
+		"in a required rollout": {" --rollout", 2, 130 * time.Second, "rolled out: 2 of 2"},
+		"with a target":         {"target", 2, 130 * time.Second, "rolled out: 2 of 2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inEmptyCompany(t, func(c *company) {
@@ -120,9 +120,14 @@ func TestJobEndsDuringBake(t *testing.T) {
 				for range test.servers {
 					c.pod("app/")
 				}
-				j := c.launch("apply - app/"+test.flags, "a: new")
+				line := "apply - app/" + test.flags
+				if test.flags == "target" {
+					line = "apply " + c.target("a: new")
+				}
+				j := c.launch(line, "a: new")
 				j.takes(time.Duration(min(test.servers+1, 2))*defaultBake, test.most)
-				j.ends(test.code, test.says)
+				j.ends(0, test.says)
+				j.ends(0, "stopped.*job|job.*stopped")
 			})
 		})
 	}

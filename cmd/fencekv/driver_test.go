@@ -9,8 +9,8 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// If this fails, each election adds a bake to a rollout, or a new leader cuts one short.
-func TestElectionRepeatsNoBake(t *testing.T) {
+// If this fails, an election ends a rollout, or a new leader passes a bake that it has not watched.
+func TestNewLeaderBakesAgain(t *testing.T) {
 	for name, isKilled := range map[string]bool{"living job": false, "killed job": true} {
 		t.Run(name, func(t *testing.T) {
 			inShopWith(t, 3, func(s *shop) {
@@ -20,9 +20,9 @@ func TestElectionRepeatsNoBake(t *testing.T) {
 					j.kill()
 				}
 				s.store.Leader().Kill()
-				time.Sleep(110 * time.Second)
+				time.Sleep(290 * time.Second)
 				s.have("size=2", "w1")
-				time.Sleep(20 * time.Second)
+				time.Sleep(40 * time.Second)
 				s.allHave("size=2")
 				time.Sleep(5 * time.Minute)
 				if r := s.rollout(); r.Phase != wire.PhaseDone || r.EndedByNode != isKilled {
@@ -31,6 +31,25 @@ func TestElectionRepeatsNoBake(t *testing.T) {
 			})
 		})
 	}
+}
+
+// If this fails, a value reaches all consumers because the store was down while it broke the canary.
+func TestOutageIsNoBake(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.killAfter(5*time.Second, goodMerge, "--stages 1 --bake 30s")
+		node := s.store.Leader()
+		node.Kill()
+		s.setBroken("w1", true)
+		time.Sleep(32 * time.Second)
+		node.Start()
+		for range 120 {
+			time.Sleep(time.Second)
+			if r := s.rollout(); r.Stage != nil && r.Stage.Number > 1 {
+				t.Fatalf("the first stage has passed: %+v", r)
+			}
+		}
+		s.nodeHasEnded(wire.PhaseRolledBack)
+	})
 }
 
 // If this fails, a stage ends before the job's check has passed, or a rollout outlives the job that it needs.
@@ -70,18 +89,6 @@ func TestLeaderOutlastsRefusal(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		s.fencekv("access grant ci app/ read,write,lock,rollout"+s.asAdmin, "", 0, "")
 		j.ends(0, "rolled out")
-	})
-}
-
-// If this fails, a bad value stays for the whole timeout if a node of 0.12.0 becomes the leader.
-func TestJobUndoesWithoutLeader(t *testing.T) {
-	inShop(t, func(s *shop) {
-		j := s.merge(goodMerge, "--bake 5m")
-		time.Sleep(10 * time.Second)
-		s.editRecord(s.asCI, func(r *records.Record) { r.Steered = nil })
-		s.setBroken("w1", true)
-		j.takes(0, 2*time.Minute)
-		j.ends(wire.ExitRollout, "(?s)no database.*the old values are back")
 	})
 }
 

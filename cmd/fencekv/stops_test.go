@@ -95,7 +95,7 @@ func TestSuccessorFinishesLongBake(t *testing.T) {
 		c.pod("app/")
 		stop()
 		began := time.Now()
-		j.ends(0, "(?s)has been healthy for 1m0s.*run the job again.*after 1m10s.*rolled out")
+		j.ends(0, "(?s)has been healthy for 1m0s.*undone after 1m10s.*rolled out")
 		if strings.Contains(j.out.String(), "warning") {
 			t.Errorf("one deployment of one instance gets a warning:\n%s", &j.out)
 		}

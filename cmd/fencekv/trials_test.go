@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -158,23 +159,22 @@ func TestUndoNamesNobodyWhoEndedBefore(t *testing.T) {
 	})
 }
 
-// If this fails, a cluster whose level can't judge a rollout gets the change, or a lock, before the refusal.
-func TestRolloutNeedsLevel6(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := newCompany(t, 3, bubble.AmongPeersOf(fsm.Level5))
-		c.fencekv("put app/a old", "", 0, "")
-		c.pod("app/")
-		const refusal = "a rollout needs cluster level 6. Nothing was changed\n.*fencekv upgrade finalize"
-		c.fencekv("diff - app/", "a: new", 0, "would write without a rollout, because the cluster's level is below 6")
-		for _, flags := range []string{"", " --run 7", " --stages each --repeat-trial"} {
-			c.fencekv("apply - app/ --rollout"+flags, "a: new", wire.ExitUsage, refusal)
-		}
-		c.fencekv("apply - app/ --rollout --repeat-trial --dry-run", "a: new", 0, "apply would fail now: "+refusal)
-		c.fencekv("get app/a", "", 0, "^old")
-		c.fencekv("locks ls app/ --all -o json", "", 0, `"locks": ?\[\]`)
-		c.fencekv("apply - app/", "a: new", 0, "")
-	})
+// If this fails, a cluster that has skipped releases gives a bad change to all consumers until somebody finalizes it.
+func TestRolloutAtAnOldLevel(t *testing.T) {
+	for _, level := range []uint64{fsm.Level3, fsm.Level5} {
+		t.Run(fmt.Sprint(level), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				c := newCompany(t, 3, bubble.AmongPeersOf(level))
+				c.fencekv("put app/a old", "", 0, "")
+				for range 3 {
+					c.pod("app/")
+				}
+				c.launch("apply - app/ --rollout", "a: crash").ends(wire.ExitRollout, "(?s)stage 1 of 3.*the old values are back")
+				c.launch("apply - app/ --rollout", "a: new").ends(0, "rolled out: 3 of 3")
+			})
+		})
+	}
 }
 
 // If this fails, a cluster that isn't finalized stores less than it was asked to, or doesn't name the cure.

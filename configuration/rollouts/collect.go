@@ -5,7 +5,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -58,7 +57,7 @@ func (sc *scope) judgeAll(instances []*instance) []judged {
 			all = append(all, judged{i, judge(&f), prefixes})
 		}
 	}
-	if sc.s.Level() >= fsm.Level6 && !slices.ContainsFunc(all, func(j judged) bool { return !j.down }) {
+	if !slices.ContainsFunc(all, func(j judged) bool { return !j.down }) {
 		sc.chooseStandIns(all)
 	}
 	return all

@@ -87,7 +87,7 @@ func (f *largeFleet) beginRollout(sizes ...string) {
 	change := f.change()
 	f.record = records.Record{
 		StoredPhase: wire.PhaseRolling, Previous: change - 1, Revision: change, Changes: 1,
-		KnowsUnrelated: true, RepeatTrial: true, AllowsStops: true,
+		KnowsUnrelated: true, RepeatTrial: true,
 		Stages: &records.Stages{Stage: wire.Stage{Sizes: sizes, Number: 1}},
 	}
 	f.writeRecord()

@@ -58,9 +58,9 @@ func (sc *scope) progress(all []judged) *wire.StageProgress {
 
 func (sc *scope) findProgress(all []judged) *wire.StageProgress {
 	prefix := sc.prefix
-	p := &wire.StageProgress{Obstacle: findObstacle(sc.s, prefix, all), Retained: hasRetention(sc.s, prefix), Trials: newTrials(sc.s)}
-	if sc.s.Level() >= fsm.Level5 {
-		p.Services = &wire.StageServices{}
+	p := &wire.StageProgress{
+		Obstacle: findObstacle(sc.s, prefix, all), Retained: hasRetention(sc.s, prefix),
+		Trials: newTrials(sc.s), Services: &wire.StageServices{},
 	}
 	if sc.rollout.Policy() == records.SurvivorTrial {
 		p.Trials.Survivors = []wire.Survivors{}
@@ -376,8 +376,6 @@ func findObstacle(s *fsm.State, prefix string, all []judged) string {
 	}
 	const advice = "Give programs that follow keys the option for stages"
 	switch {
-	case s.Level() < fsm.Level4:
-		return "the level of the cluster is too low. Run fencekv upgrade finalize"
 	case s.Settings().History == 0 && !hasRetention(s, prefix):
 		return "the store keeps no previous values, which consumers need until their stage begins. Give the prefix a retention"
 	case len(names) > 1:

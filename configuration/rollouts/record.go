@@ -184,9 +184,6 @@ func readStoredAt(s *fsm.State, prefix string, revision uint64) *Live {
 		return nil
 	}
 	r := &Live{Record: *shared, Phase: shared.StoredPhase, Author: shared.Author, Person: shared.Person, Value: stored}
-	if s.Level() < fsm.Level6 { // older nodes must come to the same result
-		r.SetPolicy(records.SingleTrial)
-	}
 	r.DropUnusedSuccessors()
 	if r.EndedBy == "" {
 		r.Author, r.Person = stored.Author, personOf(stored)
@@ -205,9 +202,6 @@ func decodeRecord(v *fsm.Value) *records.Record {
 // sizeWithoutTexts returns about how much memory r takes, which may be nil.
 func sizeWithoutTexts(r *records.Record) int {
 	words := 70
-	if r != nil {
-		words += 5 * len(r.Passed)
-	}
 	if r != nil && r.Stages != nil {
 		st := r.Stages
 		words += 2*(cap(st.Sizes)+cap(st.Deleted)) + 5*(len(st.Services)+len(st.Successors))

@@ -58,8 +58,7 @@ func (sc *scope) stopsOf(s *service) *serviceStops {
 		found.first = slices.MinFunc(stops, byEnd)
 		found.addsUp = withChange >= longest/2
 		found.hasEnded = sc.hasEnded(s, withChange > 0 && !found.addsUp)
-		hasPassed := found.hasEnded && found.processes <= sc.rollout.Passed[serviceID(s.name)]
-		found.isExempt = hasPassed || !sc.needsSurvivor(all, found.first)
+		found.isExempt = !sc.needsSurvivor(all, found.first)
 	}
 	sc.stops[s] = found
 	return found

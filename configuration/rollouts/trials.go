@@ -25,7 +25,7 @@ import (
 const (
 	// SuccessorWait is how long a vacant place is kept for the instance's replacement.
 	SuccessorWait = time.Minute
-	// maxSuccessors limits the record, which nodes of 0.7.0 decode for each consumer's admission.
+	// maxSuccessors limits the record, which must fit into one value.
 	maxSuccessors = 2000
 )
 
@@ -40,10 +40,7 @@ type place struct {
 
 // newTrials returns wire.StageProgress.Trials, without any places.
 func newTrials(s *fsm.State) *wire.Trials {
-	switch {
-	case s.Level() < fsm.Level6:
-		return nil
-	case s.Settings().History == 0:
+	if s.Settings().History == 0 {
 		return &wire.Trials{Obstacle: "the store keeps no history, so it forgets how a consumer has ended"}
 	}
 	return &wire.Trials{}

@@ -64,7 +64,7 @@ func (d *decision) assessLastStage() (finding, Failure) {
 	d.noteRepeat()
 	n := d.status.Counts
 	for _, service := range Survivors(d.status) {
-		if service.Ended { // it has worked with the change, and the clock decides whether that was long enough
+		if service.Ended { // it has worked with the change
 			n.Healthy++
 		}
 	}
@@ -90,7 +90,7 @@ func (d *decision) noteRepeat() {
 	d.unbaked = true
 }
 
-// repeatBake is for a canary that must get a whole bake, also from the next leader.
+// repeatBake makes the open stage bake from the start.
 func (d *decision) repeatBake() {
 	d.canaries++
 	d.Record.DropBake()

@@ -1,12 +1,10 @@
 package steering
 
 import (
-	"math"
 	"slices"
 	"time"
 
 	"github.com/fencekv/fencekv/configuration/rollouts"
-	"github.com/fencekv/fencekv/configuration/rollouts/records"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -14,7 +12,6 @@ import (
 // for the time of a bake. The stage has one timeout, so processes that keep stopping can't extend it.
 type stageClock struct {
 	timeout, bake time.Duration
-	sparesEnded   bool // as in the record
 
 	now      time.Time        // of the current decision
 	services []wire.Survivors // as the last status has listed them
@@ -65,9 +62,6 @@ func (c *stageClock) noteProgress(s *wire.RolloutStatus, canaries int) {
 
 // healthyFor returns how much of the latest period counts towards the bake of a service.
 func (c *stageClock) healthyFor(s wire.Survivors, period time.Duration) (sum time.Duration) {
-	if s.Healthy == nil && s.Stopped == "" && len(s.Reports) > 0 { // a node of 0.12.0 names no times
-		return period
-	}
 	for _, span := range s.Healthy {
 		length := min(period, time.Duration(span.FromMsAgo)*time.Millisecond) - time.Duration(span.ToMsAgo)*time.Millisecond
 		if s.AddsUp || span.ToMsAgo == 0 || length >= c.bake {
@@ -77,12 +71,12 @@ func (c *stageClock) healthyFor(s wire.Survivors, period time.Duration) (sum tim
 	return sum
 }
 
-// isThrough reports whether the stage needs nothing more of a service. One that has ended can't bake again, so all its
-// time with the change counts.
+// isThrough reports whether the stage needs nothing more of a service. One that has ended, as a batch job does,
+// can't bake any longer.
 func (c *stageClock) isThrough(s wire.Survivors) bool {
 	switch {
 	case s.Ended:
-		return c.sparesEnded || c.healthyFor(s, math.MaxInt64) >= c.bake
+		return true
 	case c.bakeBegan.IsZero():
 		return false
 	}
@@ -131,8 +125,8 @@ func (c *stageClock) hasExpired() bool {
 }
 
 // FindStopped names a consumer whose stop holds the open stage up, or returns "". bakeBegan is zero before the bake.
-func FindStopped(s *wire.RolloutStatus, record *records.Record, bake time.Duration, bakeBegan, now time.Time) string {
-	c := &stageClock{bake: bake, sparesEnded: record.SparesEnded, services: Survivors(s), listedAt: now, bakeBegan: bakeBegan}
+func FindStopped(s *wire.RolloutStatus, bake time.Duration, bakeBegan, now time.Time) string {
+	c := &stageClock{bake: bake, services: Survivors(s), listedAt: now, bakeBegan: bakeBegan}
 	if late := c.findStopped(); late != nil {
 		return late.Stopped
 	}

@@ -28,6 +28,7 @@ var rewrite = flag.Bool("rewrite", false, "write the actual steps into the scena
 //	once STATUS      the leader reads this status once, see run.status
 //	for 30s STATUS   it reads this status until the time has passed, or the rollout ends
 //	elect            another leader continues with the stored record
+//	freeze 30s       the leader reads no status for some time
 //	> 1s admit       the expected steps, without those that only wait
 func TestScenarios(t *testing.T) {
 	paths, err := filepath.Glob("testdata/*.txt")
@@ -100,6 +101,8 @@ func (r *run) follow(line string) {
 		r.poll(words[1:])
 	case "elect":
 		r.state, r.step = Start(r.settings, r.stored, r.now), Step{}
+	case "freeze":
+		r.now = r.now.Add(r.duration(words[1]))
 	case "for":
 		end := r.now.Add(r.duration(words[1]))
 		for r.poll(words[2:]); r.now.Before(end) && r.step.Action < Finish; {
@@ -123,8 +126,6 @@ func (r *run) start(words []string) {
 			settings.Resumes = true
 		case "bakes-cures":
 			settings.BakesCures = true
-		case "spares-ended":
-			record.SpareEnded()
 		case "target":
 			record.SetPolicy(records.SurvivorTrial)
 		default:
@@ -207,8 +208,6 @@ func (r *run) status(words []string) *wire.RolloutStatus {
 			p.Trials.Survivors[0].AddsUp = true
 		case "ended":
 			p.Trials.Survivors[0].Ended = true
-		case "old-node":
-			p.Trials.Survivors[0].Healthy, p.Trials.Survivors[0].Stopped = nil, value
 		default:
 			if counts[name] == nil {
 				r.t.Fatalf("unknown field %q", word)

@@ -36,20 +36,13 @@ func (d *decision) beginStage() Step {
 func (d *decision) beginFilling() Step {
 	d.activity = filling
 	if d.Record.Policy() == records.SurvivorTrial {
-		d.clock = &stageClock{
-			timeout: d.timeout(), bake: d.bakeTime(), sparesEnded: d.Record.SparesEnded,
-			now: d.now, advancedAt: d.now, waiting: math.MaxInt64,
-		}
+		d.clock = &stageClock{timeout: d.timeout(), bake: d.bakeTime(), now: d.now, advancedAt: d.now, waiting: math.MaxInt64}
 	}
 	return Step{}
 }
 
 func (d *decision) afterFilling() Step {
-	switch {
-	case d.Record.Bake != nil: // an earlier leader has begun it
-		d.beginBake(time.UnixMilli(d.Record.Bake.BeganMs))
-		return Step{}
-	case d.needsBake():
+	if d.needsBake() {
 		return d.startBake()
 	}
 	d.activity = checking
@@ -83,16 +76,12 @@ func (d *decision) needsBake() bool {
 
 func (d *decision) startBake() Step {
 	d.Record.BeginBake(records.Bake{BeganMs: d.now.UnixMilli(), From: d.bakeFrom})
-	d.beginBake(d.now)
-	return Step{Action: Store}
-}
-
-func (d *decision) beginBake(began time.Time) {
 	d.activity, d.unbaked = baking, false
-	d.bake = bake{end: began.Add(d.bakeTime()), canaries: d.canaries}
+	d.bake = bake{end: d.now.Add(d.bakeTime()), canaries: d.canaries}
 	if d.clock != nil {
-		d.clock.bakeBegan = began
+		d.clock.bakeBegan = d.now
 	}
+	return Step{Action: Store}
 }
 
 func (d *decision) continueBake() Step {

@@ -35,6 +35,7 @@ type State struct {
 	settings records.Settings
 	activity activity
 	last     Step
+	lastAt   time.Time // when that was decided
 	wait     wait
 	bake     bake
 	clock    *stageClock // of the open stage; nil except in a records.SurvivorTrial
@@ -47,13 +48,12 @@ type State struct {
 	exposed map[string]bool // see noteExposed
 }
 
-// Start returns the first state of a run. The record may be that of an earlier leader.
+// Start returns the first state of a run. The record may be that of an earlier leader, whose bake doesn't count: the
+// store may have been down for most of it, so that no consumer could report a failure.
 func Start(settings records.Settings, record records.Record, now time.Time) State {
 	d := decision{State: State{settings: settings, Record: record}, now: now}
 	d.Record.Confirm() // the job is asked again
-	if record.Bake != nil {
-		d.bakeFrom = record.Bake.From
-	}
+	d.Record.DropBake()
 	d.beginStage()
 	return d.State
 }
@@ -61,8 +61,11 @@ func Start(settings records.Settings, record records.Record, now time.Time) Stat
 // Next returns the step that follows from a state and a status, and the state after it.
 func Next(s State, status *wire.RolloutStatus, now time.Time) (State, Step) {
 	d := decision{State: s.copyAt(now), status: status, now: now}
+	if d.wasHeldUp() {
+		d.repeatBake()
+	}
 	step := d.decide()
-	d.last = step
+	d.last, d.lastAt = step, now
 	return d.State, step
 }
 
@@ -93,6 +96,15 @@ type decision struct {
 	State
 	status *wire.RolloutStatus
 	now    time.Time
+}
+
+// maxGap is twice the longest pause of a leader between two statuses.
+const maxGap = 10 * time.Second
+
+// wasHeldUp reports whether the leader has missed a part of the bake, for example because its process was frozen. It
+// has then stored no reports either. After a question, it has only waited for the job.
+func (d *decision) wasHeldUp() bool {
+	return d.activity == baking && d.last.Action != Ask && d.now.Sub(d.lastAt) > maxGap
 }
 
 func (d *decision) decide() Step {

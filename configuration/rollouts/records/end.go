@@ -7,17 +7,13 @@ import (
 )
 
 // Finish ends a rollout that has succeeded.
-func (r *Record) Finish() {
-	r.end(wire.PhaseDone)
-	r.Passed = nil
-}
+func (r *Record) Finish() { r.end(wire.PhaseDone) }
 
 // Undo is the pipeline's own end of a rollout that has failed. Store it together with the old values.
 func (r *Record) Undo(failure string) {
 	r.end(wire.PhaseRolledBack)
 	r.Failure = failure
-	r.Passed = nil // no space was set aside for these, or for successors
-	r.dropSuccessors()
+	r.dropSuccessors() // no space was set aside for them
 }
 
 // Ender is somebody other than the pipeline who ends its rollout.

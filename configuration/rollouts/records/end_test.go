@@ -13,8 +13,7 @@ func TestEnds(t *testing.T) {
 	const (
 		begin    = `"holder":"ci","token":7,"revision":9,"previous":8,"changes":2,"keys":5,"reason":"why",`
 		signed   = `"endedBy":"ann","author":"deploy",`
-		switches = `"yields":true,"knowsUnrelated":true,"repeatTrial":true,"allowsStops":true,`
-		passed   = `"passed":{"web":3},`
+		switches = `"yields":true,"knowsUnrelated":true,"sparesEnded":true,"repeatTrial":true,`
 		stages   = `"stages":{"sizes":["each"],"number":1,"successors":{"12":11}},"allowsWrites":true}`
 	)
 	ann := Ender{Name: "ann", Author: "deploy"}
@@ -23,10 +22,10 @@ func TestEnds(t *testing.T) {
 		want string
 	}{
 		"finish": {(*Record).Finish, `{"phase":"done",` + begin + switches + stages},
-		"accept": {func(r *Record) { r.Accept(ann) }, `{"phase":"done",` + begin + signed + switches + passed + stages},
+		"accept": {func(r *Record) { r.Accept(ann) }, `{"phase":"done",` + begin + signed + switches + stages},
 		"abort": {
 			func(r *Record) { r.Abort(ann, "slow") },
-			`{"phase":"rolled-back",` + begin + `"failure":"slow",` + signed + switches + passed + stages,
+			`{"phase":"rolled-back",` + begin + `"failure":"slow",` + signed + switches + stages,
 		},
 		"undo": {
 			func(r *Record) { r.Undo("sick") },
@@ -53,6 +52,5 @@ func running() Record {
 	r.SetPolicy(SurvivorTrial)
 	r.Stored(9)
 	r.AdmitMore(&wire.StageProgress{Trials: &wire.Trials{Successors: map[uint64]uint64{12: 11}}}, 12)
-	r.Passed = map[string]int64{"web": 3}
 	return r
 }

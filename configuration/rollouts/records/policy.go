@@ -7,7 +7,7 @@ const (
 	// SingleTrial gives the change no second chance.
 	SingleTrial Policy = iota
 	// SurvivorTrial lets one successor try the change, and allows orderly stops if each service stays healthy
-	// for the time of a bake. It needs Level6.
+	// for the time of a bake.
 	SurvivorTrial
 )
 
@@ -20,9 +20,7 @@ func (r *Record) Policy() Policy {
 }
 
 // SetPolicy stores a policy in the record's fields.
-func (r *Record) SetPolicy(p Policy) {
-	r.RepeatTrial, r.AllowsStops = p.HasSuccessors(), p == SurvivorTrial
-}
+func (r *Record) SetPolicy(p Policy) { r.RepeatTrial = p.HasSuccessors() }
 
 // HasSuccessors reports whether another process can take the place of one that has ended.
 func (p Policy) HasSuccessors() bool { return p != SingleTrial }

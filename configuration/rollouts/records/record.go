@@ -31,20 +31,13 @@ type Record struct {
 
 	Person wire.Person `json:"person,omitzero"` // who has run the pipeline, like Author
 
-	// Every pipeline sets these two, because nodes of 0.12.0 treat a record without them as that of a much older one.
+	// Every pipeline sets these three, and only nodes of 0.13.0 read them. Those steer no record without the first
+	// two. Without the third, they wait for a service that has ended.
 	Yields         bool `json:"yields,omitempty"`
 	KnowsUnrelated bool `json:"knowsUnrelated,omitempty"`
+	SparesEnded    bool `json:"sparesEnded,omitempty"`
 
-	// These two store the Policy. Use its methods instead. Only nodes of 0.12.0 read the second.
-	RepeatTrial bool `json:"repeatTrial,omitempty"`
-	AllowsStops bool `json:"allowsStops,omitempty"`
-
-	// SparesEnded says that nobody has asked for the rollout, so it doesn't wait for a service that has ended.
-	SparesEnded bool `json:"sparesEnded,omitempty"`
-
-	// Passed has the services in which a process has outlasted a bake, by their ID, each with the
-	// wire.Survivors.Processes of that time. Only commands up to 0.12.0 write it.
-	Passed map[string]int64 `json:"passed,omitempty"`
+	RepeatTrial bool `json:"repeatTrial,omitempty"` // stores the Policy. Use its methods instead
 
 	// Untested is the wire.Untested.Case for which the pipeline has stopped. The phase stays, because older nodes
 	// ignore a record with an unknown phase.
@@ -56,7 +49,7 @@ type Record struct {
 	// Stages does so anyway. Without either, a later write ends a stuck rollout, and must not bring it back to life.
 	AllowsWrites bool `json:"allowsWrites,omitempty"`
 
-	// See steering.go for the other fields. A leader of 0.12.0 knows only the last three.
+	// See steering.go for the other fields.
 	Steered     *Settings `json:"steered,omitempty"`
 	Bake        *Bake     `json:"bake,omitempty"`
 	Question    Question  `json:"question,omitempty"`
@@ -96,7 +89,7 @@ func (r *Record) IsValid() bool {
 func Begin(holder string, token uint64, changes int, reason string) Record {
 	return Record{
 		StoredPhase: wire.PhaseRolling, Holder: holder, Token: token, Changes: int64(changes), Reason: reason,
-		Yields: true, KnowsUnrelated: true, AllowsWrites: changes > 0,
+		Yields: true, KnowsUnrelated: true, SparesEnded: true, AllowsWrites: changes > 0,
 	}
 }
 
@@ -117,9 +110,6 @@ func (r *Record) InheritReason(reason string) { r.Reason = reason }
 
 // Stored notes the revision of the record's value. That is also the revision of the change, unless it names one.
 func (r *Record) Stored(revision uint64) { r.Revision = cmp.Or(r.Revision, revision) }
-
-// SpareEnded sets SparesEnded.
-func (r *Record) SpareEnded() { r.SparesEnded = true }
 
 // StopUntested notes why the rollout stops without an undo. why is a wire.Untested.Case.
 func (r *Record) StopUntested(why string) { r.Untested = why }

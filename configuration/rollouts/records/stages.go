@@ -26,7 +26,7 @@ type Stages struct {
 	Chosen  uint64 `json:"chosen,omitempty"`  // revision of the state from which Through was chosen
 	Places  int64  `json:"places,omitempty"`  // consumers that were admitted, and alive during the open stage
 
-	// Services replaces Through if a size is "each". It has that number by the ID of the service. It needs Level5.
+	// Services replaces Through if a size is "each". It has that number by the ID of the service.
 	Services map[string]uint64 `json:"services,omitempty"`
 
 	// Successors are admitted too. It has the revision at which each one's report was created, and that of the report

@@ -26,7 +26,7 @@ type Settings struct {
 	BakesCures bool `json:"bakesCures,omitempty"`
 }
 
-// Bake is the bake of the open stage. A new leader continues it.
+// Bake is the bake of the open stage. The job shows it, and only a leader of 0.13.0 continues one that it has not begun.
 type Bake struct {
 	BeganMs int64  `json:"beganMs"`        // by the time on which the nodes agree
 	From    uint64 `json:"from,omitempty"` // wire.Trials.BakeFrom at that moment
@@ -107,7 +107,7 @@ func (r *Record) IsSteerable(s *Settings) bool {
 	switch {
 	case s.BakeMs < 0, s.TimeoutMs <= 0, s.MinConsumers < 0, max(s.BakeMs, s.TimeoutMs) > maxSettingMs:
 		return false
-	case !r.Yields, !r.KnowsUnrelated, r.EndedBy != "", r.Untested != "":
+	case r.EndedBy != "", r.Untested != "":
 		return false
 	}
 	return r.Stages == nil || r.Stages.isValid()

@@ -101,11 +101,6 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, in *input, f *plans.Fl
 		return err
 	}
 	prefix := p.Have.Prefix
-	if p.Refused == nil && !f.Dry {
-		if err := r.CheckLevel(cmd.Context(), c, prefix); err != nil {
-			return cli.AsRefusal(err)
-		}
-	}
 	// A run with a number needs the lock even without changes, because an older run may be about to make some.
 	needsLock := len(p.Changes) > 0 || f.Run.IsGiven()
 	if p.Refused != nil || f.Dry || !needsLock {

@@ -54,8 +54,8 @@ func (p *preparation) checkOptional(ctx context.Context, s *wire.RolloutStatus) 
 	if err := checkInstances(ctx, p.client, s); err != nil {
 		return err
 	}
-	if err := checkLevel(ctx, p.client, p.prefix); err != nil || p.dry { // another principal may apply the plan
-		return err
+	if p.dry { // another principal may apply the plan
+		return nil
 	}
 	refusals, err := p.client.CheckTxn(ctx, p.prefix, []client.Op{recordOp(p.prefix, &p.record, client.Condition{})}, client.Fence(p.record.Token))
 	if err == nil && len(refusals) > 0 && refusals[0].Code == wire.CodeForbidden {

@@ -180,10 +180,10 @@ func (n *narrator) tellOfEnds(ctx context.Context, s *wire.RolloutStatus) {
 		n.toldOfRepeat = true
 		n.announceRepeat(ctx, t)
 	}
-	if name := steering.FindStopped(s, n.record, n.bake, n.bakeBegan, time.Now()); name != "" && !n.toldOfStop {
+	if name := steering.FindStopped(s, n.bake, n.bakeBegan, time.Now()); name != "" && !n.toldOfStop {
 		n.toldOfStop = true
-		cli.Notef(n.app, "%s has stopped, so the stage waits until its service has been healthy for %s. "+
-			"If that service is a batch job, run the job again. Without that healthy time, the change is undone after %s\n", term.Printable(name), n.bake, n.timeout+n.bake)
+		cli.Notef(n.app, "%s has stopped, so the stage waits until its service has been healthy for %s, or has ended altogether. "+
+			"Otherwise the change is undone after %s\n", term.Printable(name), n.bake, n.timeout+n.bake)
 	}
 }
 

@@ -1,8 +1,8 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -49,12 +49,6 @@ func (r *Flags) Preview(ctx context.Context, a *cli.App, c *cli.Caller, plan *pl
 	}
 	p := r.newPreparation(a, c, plan)
 	p.dry = true
-	switch err := r.CheckLevel(ctx, c, p.prefix); {
-	case errors.Is(err, errLevel):
-		return p.refuseForNow(err)
-	case err != nil:
-		return err
-	}
 	r.WarnOfSickness(ctx, a, c, p.prefix, true)
 	err := p.prepare(ctx, plan)
 	h := r.givesWayTo(err)
@@ -66,42 +60,6 @@ func (r *Flags) Preview(ctx context.Context, a *cli.App, c *cli.Caller, plan *pl
 		cli.Notef(a, "note: apply would write without a rollout, because %s\n", h.why)
 	}
 	return nil
-}
-
-var errLevel = fmt.Errorf("a rollout needs cluster level %d. Nothing was changed\nUpgrade every node, then run fencekv upgrade finalize", fsm.Level6)
-
-// CheckLevel refuses a required rollout that the cluster could not judge or undo. It must come before Run and Verify. It
-// doesn't go by a node's status, because that may be stale.
-func (r *Flags) CheckLevel(ctx context.Context, c *cli.Caller, prefix string) error {
-	if !r.On || !r.isRequired() {
-		return nil
-	}
-	return checkLevel(ctx, c, prefix)
-}
-
-func checkLevel(ctx context.Context, c *cli.Caller, prefix string) error {
-	s, err := trees.ReadRollout(ctx, c, prefix, 1, withStages)
-	if err != nil {
-		return err
-	}
-	if s.Stages == nil || s.Stages.Trials == nil { // nodes report trials from that level on
-		return hinder(fmt.Sprintf("the cluster's level is below %d", fsm.Level6), errLevel)
-	}
-	return nil
-}
-
-// checkLeader refuses a rollout that nobody would steer. A plain write would give the change to all, so this is no
-// hindrance that a run may pass.
-func (p *preparation) checkLeader(ctx context.Context) error {
-	s, err := trees.ReadRollout(ctx, p.client, p.prefix, 1, withStages)
-	if err != nil {
-		return err
-	}
-	if s.Stages != nil && s.Stages.LeaderSteers {
-		return nil
-	}
-	return errors.New("the leader steers rollouts, but it or the node that has answered runs a release before 0.13.0. Nothing was changed\n" +
-		"Upgrade the nodes first, see docs/operate/upgrade.md. Until then, use the command of their release")
 }
 
 // TurnOffWithoutConsumers turns the rollout off if no consumer of prefix runs, because nobody could try the change.
@@ -150,9 +108,6 @@ func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 	if err := p.refuseForNow(p.checkConsumers(&s)); err != nil {
 		return err
 	}
-	if err := p.refuseForNow(p.checkLeader(ctx)); err != nil {
-		return err
-	}
 	if p.way == abortFirst {
 		plan, err = p.prepareTakeOver(ctx, &s, plan)
 	} else {
@@ -170,9 +125,6 @@ func (p *preparation) prepare(ctx context.Context, plan *plans.Plan) error {
 	}
 	if err := p.prepareStages(ctx, &s); err != nil {
 		return err
-	}
-	if p.target == "" && !p.flags.Changed("rollout") {
-		p.record.SpareEnded()
 	}
 	p.record.Steer(p.settings())
 	if p.entrusts() {
@@ -304,7 +256,8 @@ func (p *preparation) prepareTrials(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	switch obstacle := term.Printable(s.Stages.Trials.Obstacle); {
+	trials := cmp.Or(s.Stages.Trials, &wire.Trials{Obstacle: "the cluster's level is too low. Run fencekv upgrade finalize"}) // a node of 0.13.0
+	switch obstacle := term.Printable(trials.Obstacle); {
 	case obstacle == "":
 		p.record.SetPolicy(records.SurvivorTrial)
 	case p.requires("repeat-trial"):

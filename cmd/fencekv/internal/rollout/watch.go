@@ -23,12 +23,7 @@ import (
 const (
 	checkTimeout  = time.Minute
 	checkInterval = 5 * time.Second // during a bake
-
-	// verdictWait is how long the leader has to react to a failing consumer. A leader of 0.12.0 never does.
-	verdictWait = 30 * time.Second
 )
-
-var errUnjudged = errors.New("consumers fail, and the leader doesn't react")
 
 // outcome is how the watch of a rollout has ended. Without a failure, somebody has ended the rollout itself.
 type outcome struct {
@@ -44,8 +39,7 @@ func (o *outcome) isBlocked() bool { return o.status != nil && o.status.Blocked 
 func (p *pipeline) watch(ctx context.Context) (o outcome) {
 	defer p.narrator.showProgress()()
 	var checkedAt time.Time
-	blamelessAt := time.Now()
-	// The leader has the timeout. This limit is for one that can't write, or that runs an older release.
+	// The leader has the timeout. This limit is for one that can't write.
 	silence := p.bake + p.timeout + 2*rollouts.SuccessorWait
 	o.status, o.err = p.poll(ctx, silence, namedConsumers, func(s *wire.RolloutStatus) (isOver bool, err error) {
 		switch r := s.Rollout; {
@@ -59,10 +53,6 @@ func (p *pipeline) watch(ctx context.Context) (o outcome) {
 			return false, p.refreshRecord(ctx)
 		case p.record.Verdict != nil:
 			return true, nil
-		case rollouts.CountBlamed(s.Counts) == 0:
-			blamelessAt = time.Now()
-		case time.Since(blamelessAt) > verdictWait:
-			return false, errUnjudged
 		}
 		p.narrator.tell(ctx, s)
 		isCheckDue := p.narrator.isBaking(s) && time.Since(checkedAt) >= checkInterval
@@ -78,8 +68,6 @@ func (p *pipeline) watch(ctx context.Context) (o outcome) {
 		return false, err
 	})
 	switch stalled, isStalled := errors.AsType[*stall](o.err); {
-	case errors.Is(o.err, errUnjudged):
-		o.failure, o.undoes, o.err = steering.Refused, !p.resumes(), nil
 	case isStalled && o.isBlocked():
 		o.failure, o.err = steering.Blocked, nil
 	case isStalled:
