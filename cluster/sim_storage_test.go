@@ -76,6 +76,8 @@ func TestStorageLow(t *testing.T) {
 			refused(name, &fsm.Txn{Resource: "k", Ops: []fsm.Op{&fsm.Delete{Key: "k"}, &fsm.Put{Key: "j"}}})
 		}
 		refused(second, &fsm.Acquire{Resource: "other", Holder: "w", LeaseID: "l2", TTLMs: 600_000})
+		// Without its record, the failed write of a service would reach all instances.
+		accepted(second, &fsm.KeepRecords{Records: []fsm.KeptRecord{{Key: "rollouts/app/canary@records/1", Value: []byte("{}")}}})
 		// A delete may need the lock of its keys.
 		lock := func(resource string) fsm.Op {
 			return &fsm.Acquire{Resource: resource, Holder: "w", LeaseID: resource, TTLMs: 600_000}

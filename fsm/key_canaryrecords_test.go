@@ -148,9 +148,6 @@ func TestKeepRecordsObeysLimits(t *testing.T) {
 		w.limit(1_000)
 		removal := &fsm.KeepRecords{Records: []fsm.KeptRecord{keptAsItIs(w.s, folder+"0", "")}}
 		w.is(w.do("", removal), fsm.OutcomeApplied, fsm.Recorded)
-		if fsm.Grows(removal) || !fsm.Grows(&fsm.KeepRecords{Records: []fsm.KeptRecord{{}, {Value: []byte("1")}}}) {
-			t.Error("only records with a value should count as growth")
-		}
 	}
 }
 

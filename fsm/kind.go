@@ -115,7 +115,7 @@ var kinds = [...]struct {
 	KindAdvanceTokens: {"advance_tokens", func() Op { return new(AdvanceTokens) }, "", 0, RingRefusals, NotForwarded},
 	KindSignIn:        {"sign_in", func() Op { return new(SignIn) }, "", 0, RingRefusals, Forwarded},
 	KindSignOut:       {"sign_out", func() Op { return new(SignOut) }, "", 0, RingRefusals, Forwarded},
-	KindKeepRecords:   {"keep_records", func() Op { return new(KeepRecords) }, "", grows, RingRefusals, NotForwarded},
+	KindKeepRecords:   {"keep_records", func() Op { return new(KeepRecords) }, "", 0, RingRefusals, NotForwarded},
 }
 
 // String returns the name of the kind in JSON and metrics.
@@ -139,13 +139,11 @@ func (k Kind) Forwarding() Forwarding {
 }
 
 // Grows reports whether op may need more space permanently. Operations that free space, and those
-// that renew or release a lock, are never refused for lack of it.
+// that renew or release a lock, are never refused for lack of it. Nor are the records of canaries,
+// which are small, and keep a failed write from spreading.
 func Grows(op Op) bool {
-	switch op := op.(type) {
-	case *Txn:
-		return slices.ContainsFunc(op.Ops, Grows)
-	case *KeepRecords:
-		return slices.ContainsFunc(op.Records, KeptRecord.hasValue)
+	if txn, ok := op.(*Txn); ok {
+		return slices.ContainsFunc(txn.Ops, Grows)
 	}
 	return kinds[op.Kind()].effects&grows != 0
 }
