@@ -108,10 +108,14 @@ func (b *backlog) releaseWithoutCanary(s *fsm.State) {
 	changeNothing := b.writesWhere(s, func(e *fsm.Entry) bool {
 		old, isKnown := b.released.valueOf(s, e)
 		newest, _ := s.TreeValueAt(e, fsm.MaxNumber)
-		return isKnown && history.IsSameValue(old, newest)
+		if isKnown {
+			return history.IsSameValue(old, newest)
+		}
+		// A full store drops all earlier values to make room for a rollback, and has no room to let a canary try it.
+		return len(e.Earlier) == 0 && history.IsAnyRollback(e.Now.Reason, e.Now.Version)
 	})
 	for _, k := range b.keys { // a canary gets only the rollbacks, or a busy key would never let it finish a check
-		if lacking := k.after(b.released); changeNothing.has(k.writes[0]) && slices.ContainsFunc(lacking, b.isTried) {
+		if changeNothing.has(k.writes[0]) && (b.suspects(k.key) || slices.ContainsFunc(k.after(b.released), b.isTried)) {
 			b.free = b.free.union(only(k.writes[0]))
 		}
 	}

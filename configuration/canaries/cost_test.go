@@ -68,6 +68,75 @@ func costOfWrite(t *testing.T, otherServices, keys int) map[string]int {
 	return costs
 }
 
+// withFailedHosts returns a store in which each host is a service, and has refused the same write.
+func withFailedHosts(t testing.TB, hosts int) (*testStore, *Index, *Keeper) {
+	w := newTestStore(t)
+	node := &Index{Recent: w.recent}
+	keeper := &Keeper{Index: node, Since: w.now}
+	w.put("app/mode")
+	var all []*testConsumer
+	for n := range hosts {
+		all = append(all, w.start(fmt.Sprintf("hosts/h%d/", n), "app/"))
+		w.settle(keeper)
+	}
+	w.put("app/mode")
+	w.settle(keeper)
+	for _, c := range all {
+		w.report(node, c, wire.ConsumerRefused)
+	}
+	w.settle(keeper)
+	return w, node, keeper
+}
+
+// askAsNewHost is the first request of a service that has no record yet.
+func (w *testStore) askAsNewHost(node *Index) Verdict {
+	service := newService("", []string{"hosts/new/", "app/"})
+	return node.Verdict(w.s, service, Caller{Key: service.reports() + "new", Life: Starts, Now: w.now})
+}
+
+func BenchmarkBesideFailedServices(b *testing.B) {
+	for _, hosts := range []int{30, 300} {
+		w, node, keeper := withFailedHosts(b, hosts)
+		w.start("other/")
+		w.settle(keeper)
+		run := func(name string, task func()) {
+			b.Run(fmt.Sprintf("%s/%d", name, hosts), func(b *testing.B) {
+				b.ReportAllocs()
+				for b.Loop() {
+					task()
+				}
+			})
+		}
+		run("start", func() { w.askAsNewHost(node) })
+		run("status of a failed service", func() { List(w.s, "hosts/h1/", w.now, readsAll) })
+		run("status of another service", func() { List(w.s, "other/", w.now, readsAll) })
+		w.put("app/mode")
+		run("start after the correction", func() { w.askAsNewHost(node) })
+	}
+}
+
+func readsAll(string) bool { return true }
+
+// If this fails, a bad write on many hosts makes each start and each status slow, in the midst of the incident.
+func TestCostOfFailedServices(t *testing.T) {
+	costs := func(hosts int) (start, status int) {
+		w, node, _ := withFailedHosts(t, hosts)
+		if w.askAsNewHost(node).Hold == nil {
+			t.Fatal("a new host gets the failed write")
+		}
+		return int(testing.AllocsPerRun(3, func() { w.askAsNewHost(node) })),
+			int(testing.AllocsPerRun(3, func() { List(w.s, "other/", w.now, readsAll) }))
+	}
+	fewStart, fewStatus := costs(10)
+	manyStart, manyStatus := costs(110)
+	if each := (manyStart - fewStart) / 100; each > 3 {
+		t.Errorf("each failed service costs a start %d allocations", each)
+	}
+	if each := (manyStatus - fewStatus) / 100; each > 1 {
+		t.Errorf("each failed service costs the status of another %d allocations", each)
+	}
+}
+
 // If this fails, each request and each report pays for all services on its layer, or for all keys.
 func TestCostOfWriteDependsOnlyOnItsService(t *testing.T) {
 	small := costOfWrite(t, 10, 10)

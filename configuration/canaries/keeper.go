@@ -2,8 +2,11 @@ package canaries
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/fencekv/fencekv/configuration/history"
@@ -16,7 +19,7 @@ const (
 	watchInterval = time.Second
 	// retryInterval follows a record that can't be stored.
 	retryInterval = 10 * time.Second
-	// keepIdleFor is how long a record outlives the last report of its service, unless a write still fails.
+	// keepIdleFor is how long a record outlives the last report of its service, unless a failed write is yet to be replaced.
 	keepIdleFor = 24 * time.Hour
 	// MaxRecords limits the records of one principal, because any order of layers is another service.
 	MaxRecords = 10_000
@@ -40,6 +43,10 @@ type attention struct {
 	revision uint64    // of the state of the last look
 	dueAt    time.Time // even if nothing changes
 	problem  error     // why its record can't be stored; nil if nothing is known
+
+	// hasFailure says that the last plan had a failure, and that a record was stored. That record holds the failed write
+	// back, even if it is too old to know of the failure.
+	hasFailure bool
 }
 
 // Writer is a principal in whose name the leader can write a record below level 8.
@@ -143,11 +150,11 @@ func (k *Keeper) plan(s *fsm.State, service Service, members []*member, added ma
 		}
 	}
 	a.revision = s.Revision()
-	if a.problem != nil && u.If != 0 { // nodes would keep waiting for a record that stands still
+	if a.problem != nil && a.mustDelete(u) {
 		a.dueAt = now.Add(retryInterval)
 		return u, true
 	}
-	a.problem, a.dueAt = nil, now.Add(time.Hour)
+	a.problem, a.hasFailure, a.dueAt = nil, false, now.Add(time.Hour)
 
 	r := readRecord(s, e)
 	switch {
@@ -162,9 +169,10 @@ func (k *Keeper) plan(s *fsm.State, service Service, members []*member, added ma
 		added[service.sender]++
 	}
 	k.Index.advance(s, r, withCanaries(s, r, members), clock{now, k.Since})
-	if r.isShutDown(now) && !r.hasFailure() {
+	if r.isShutDown(now) && !k.Index.readBacklog(s, r).hasFailedValue(s) {
 		return u, true
 	}
+	a.hasFailure = u.If != 0 && r.hasFailure()
 	a.after = max(r.Released.complete(), history.LastRestore(s))
 	isOnTrial := len(r.Trials) > 0 && r.IdleMs == 0
 	if isOnTrial || r.HasFleet {
@@ -180,8 +188,12 @@ func (k *Keeper) plan(s *fsm.State, service Service, members []*member, added ma
 		u.Value = value
 		return u, u.If == 0 || !bytes.Equal(value, e.Now.Data)
 	}
-	return u, u.If != 0
+	return u, a.mustDelete(u)
 }
+
+// mustDelete reports whether a record has to go because it can't be updated. Nodes would otherwise keep waiting for it.
+// One with a failure stays, because that wait is better than the failed write on all instances.
+func (a *attention) mustDelete(u Update) bool { return u.If != 0 && !a.hasFailure }
 
 // withCanaries adds the last reports of the canaries that have ended.
 func withCanaries(s *fsm.State, r *record, members []*member) []*member {
@@ -200,11 +212,12 @@ func (a *attention) refuse(why error, now time.Time) {
 	a.problem, a.dueAt = why, now.Add(retryInterval)
 }
 
-// Refused notes that an update can't be stored. The next Plan deletes the old record, and a later one tries again.
+// Refused notes that an update can't be stored. The next Plan deletes the old record, unless a write has failed. A
+// later one tries again.
 func (k *Keeper) Refused(u Update, why error, now time.Time) {
 	a := k.seen[u.Service]
 	a.refuse(why, now)
-	if u.If != 0 && u.Value != nil {
+	if u.Value != nil && a.mustDelete(u) {
 		a.dueAt = now
 	}
 	k.agenda.update(a)
@@ -238,21 +251,29 @@ func Command(level uint64, requestID string, updates []Update) *fsm.Command {
 	return fsm.NewCommand(request, &fsm.Put{Key: u.Key, Value: u.Value, ContentType: wire.TypeJSON, If: unchanged})
 }
 
-// Problem returns a service whose record can't be stored, why, and how many such services there are.
+// Problem returns a service whose record can't be stored, why, and how many such services there are. It prefers one
+// whose writes wait for that reason.
 func (k *Keeper) Problem() (worst Service, count int, why error) {
 	if !k.agenda.hasProblem {
 		return worst, 0, nil
 	}
+	var found *attention
 	for service, a := range k.seen {
 		if a.problem == nil {
 			continue
 		}
 		count++
-		if why == nil || service.layers < worst.layers {
-			worst, why = service, a.problem
+		if found == nil || cmp.Or(compareBools(found.hasFailure, a.hasFailure), strings.Compare(service.layers, worst.layers)) < 0 {
+			worst, found = service, a
 		}
 	}
-	return worst, count, why
+	switch {
+	case found == nil:
+		return worst, 0, nil
+	case found.hasFailure:
+		return worst, count, fmt.Errorf("%w. A write has failed there, so later writes wait", found.problem)
+	}
+	return worst, count, found.problem
 }
 
 // DueAt returns when Plan may have work although no key has changed. It is zero without any service.

@@ -90,7 +90,7 @@ func (x *Index) holdsOf(s *fsm.State, l *lookup, r *record) *holds {
 // because no time limit could replace one that never begins.
 func (x *Index) standInOf(s *fsm.State, l *lookup, service Service, c Caller, own *member) *record {
 	// The first record follows a report within moments, and a write in between must not miss its canary.
-	isDue := c.LeaderKeepsRecords && own != nil && own.created == own.written && c.Now.Sub(time.UnixMilli(own.writtenMs)).Abs() < standInFor
+	isDue := own != nil && own.created == own.written && c.Now.Sub(time.UnixMilli(own.writtenMs)).Abs() < standInFor
 	if own == nil && c.Life == Starts {
 		r := &record{Sender: service.sender, Layers: service.Layers(), Released: upTo(s.Revision())}
 		x.inheritFailures(s, service, r, c.Now)

@@ -53,7 +53,7 @@ func (n *round) hasLaterWrites(place int) bool {
 // addLaterWrites reports whether there were any.
 func (n *round) addLaterWrites(place int) bool {
 	t, values := &n.Trials[place], n.valuesFor(place)
-	if len(n.beyond(n.s, t.Values, values)) == 0 {
+	if len(n.beyond(n.s, t.Values, values)) == 0 || n.wouldRefuse(t, values) {
 		return false
 	}
 	n.extend(t, values)
@@ -64,11 +64,27 @@ func (n *round) addLaterWrites(place int) bool {
 	return true
 }
 
+// wouldRefuse reports whether more adds only urgent writes of other keys to values that the canary has refused. A kill
+// switch is no reason to crash a program again.
+func (n *round) wouldRefuse(t *trial, more version) bool {
+	if !t.Refused {
+		return false
+	}
+	for k, write := range n.gains(n.s, t.Values, more) {
+		value, _ := n.s.TreeValueAt(n.s.Entry(k.key), write)
+		if !history.IsUrgent(value) || t.Failure.suspects(k.key) {
+			return false
+		}
+	}
+	return true
+}
+
 // extend gives a trial more writes. An unfinished change hides no write from a canary that stages hold back, so the gap
 // of such a write must stay.
 func (n *round) extend(t *trial, more version) {
 	joined, others := t.Values.union(more), only(n.unfinished...).gaps()
 	t.Values = n.tidy(n.s, joined.without(n.shelved)).union(joined.without(others))
+	t.Refused = false
 }
 
 // watch follows the canary of a trial.
@@ -89,6 +105,9 @@ func (n *round) watch(place int) {
 	fails := hasBegun && m.fails() && n.isUpToDate(m, t.Values)
 	if fails {
 		n.fail(t, true, m.State == wire.ConsumerRefused)
+	}
+	if fails && !t.Rests {
+		t.Refused = m.refusesValues() && !n.awaitsRestore() && !n.lacksUrgent(m, t.Values)
 	}
 	if t.Failure != nil && t.Failure.IsRetried && n.hasPassed(usualStart, t.Failure.AtMs) {
 		n.fail(t, false, true)
@@ -157,6 +176,17 @@ func (n *round) lacksReleased(m *member) bool {
 		own, isKnown := inUse.valueOf(n.s, e)
 		released, _ := n.released.union(n.granted.without(only(m.Held...))).valueOf(n.s, e)
 		if released != nil && !inUse.has(released.Revision) && !(isKnown && history.IsSameValue(own, released)) {
+			return true
+		}
+	}
+	return false
+}
+
+// lacksUrgent reports whether some values have an urgent write with which a member has never run.
+func (n *round) lacksUrgent(m *member, values version) bool {
+	inUse := m.inUse(n.s)
+	for e := range n.index.changedEntries(n.s, n.Layers, inUse.complete()) {
+		if value, _ := values.valueOf(n.s, e); value != nil && history.IsUrgent(value) && !inUse.has(value.Revision) {
 			return true
 		}
 	}
@@ -236,7 +266,8 @@ func (n *round) replace(place int, mayTake func(*member) bool) bool {
 
 func (n *round) give(place int, m *member) {
 	t := &n.Trials[place]
-	t.Report, t.SinceMs, t.Rests, t.Departure = m.id, n.now.UnixMilli(), false, nil
+	t.Report, t.SinceMs, t.Departure = m.id, n.now.UnixMilli(), nil
+	t.Rests, t.Refused = false, false
 	n.addLaterWrites(place)
 }
 

@@ -48,6 +48,9 @@ type trial struct {
 
 	// Rests says that it has refused Values, and gets the released ones, or it would lack all later writes too.
 	Rests bool `json:"rests,omitempty"`
+	// Refused says that it has refused Values, and that no urgent write among them can be the reason. Its report doesn't
+	// keep that fact, because it is healthy with its old values as soon as it is offered others.
+	Refused bool `json:"refused,omitempty"`
 
 	Failure   *failure   `json:"failed,omitempty"`
 	Departure *departure `json:"departed,omitempty"` // nil while the canary runs
@@ -109,9 +112,37 @@ func (r *record) isShutDown(now time.Time) bool {
 	return r.IdleMs != 0 && now.Sub(time.UnixMilli(r.IdleMs)) >= keepIdleFor
 }
 
-// These spare decoding most records.
-func mayHaveTrial(v *fsm.Value) bool   { return bytes.Contains(v.Data, []byte(`"trials"`)) }
-func mayHaveFailure(v *fsm.Value) bool { return bytes.Contains(v.Data, []byte(`"failed"`)) }
+// The next three functions spare decoding most records. BenchmarkBesideFailedServices needs them.
+
+func mayHaveTrial(v *fsm.Value) bool { return bytes.Contains(v.Data, []byte(`"trials"`)) }
+
+// failureID is equal for the records in which the same writes of the same keys have failed. It is empty without a failure.
+func failureID(v *fsm.Value) (id string) {
+	_, rest, found := bytes.Cut(v.Data, []byte(`"failed":{`))
+	for ; found; _, rest, found = bytes.Cut(rest, []byte(`"failed":{`)) {
+		fields, _, _ := bytes.Cut(rest, []byte("}"))
+		upTo, _, _ := bytes.Cut(fields, []byte(","))
+		_, keys, _ := bytes.Cut(fields, []byte("["))
+		keys, _, _ = bytes.Cut(keys, []byte("]"))
+		id += string(upTo) + " " + string(keys)
+	}
+	return id
+}
+
+// mayFollow is false if none of the layers in a record is above or below a prefix.
+func mayFollow(v *fsm.Value, prefix string) bool {
+	_, layers, _ := bytes.Cut(v.Data, []byte(`"layers":["`))
+	layers, _, _ = bytes.Cut(layers, []byte(`"]`))
+	if bytes.ContainsRune(layers, '\\') { // only decoding undoes an escape
+		return true
+	}
+	for layer := range bytes.SplitSeq(layers, []byte(`","`)) {
+		if n := min(len(layer), len(prefix)); string(layer[:n]) == prefix[:n] {
+			return true
+		}
+	}
+	return false
+}
 
 // trialOf returns the trial whose values a process gets, or nil. One that has both places gets those of the second.
 func (r *record) trialOf(id string) *trial {

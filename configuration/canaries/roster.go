@@ -153,13 +153,3 @@ func (x *Index) runningMembers(s *fsm.State, service Service, onlyIfUnhealthy bo
 	}
 	return x.roster.take(service)
 }
-
-// HasConsumers reports whether any process that takes part is running.
-func HasConsumers(s *fsm.State) bool {
-	for e := range s.ScanEntries(wire.RolloutPrefix, "") {
-		if m, _, isMember := readMember(s, e); isMember && !m.hasEnded {
-			return true
-		}
-	}
-	return false
-}

@@ -1,6 +1,7 @@
 package canaries
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -63,16 +64,28 @@ func isNewlyRestored(s *fsm.State, now time.Time) bool {
 func (x *Index) inheritFailures(s *fsm.State, service Service, r *record, now time.Time) {
 	var failed []uint64
 	var keys []string
-	for e := range s.ScanEntries(service.siblings(), "") {
-		if !mayHaveFailure(e.Now) {
+	siblings := youngestSiblings(s, service)
+	younger := siblings
+	var releasedSince version
+	seen := map[string]bool{} // many hosts fail alike, and the youngest speaks for all
+	for _, e := range siblings {
+		id := failureID(e.Now)
+		if id == "" || seen[id] {
 			continue
 		}
 		sibling := readRecord(s, e)
 		if sibling == nil || sibling.Sender != r.Sender || sibling.service() == service {
 			continue
 		}
+		seen[id] = true
+		// A release that was given up keeps its failure, and must not pass that on if a younger one works with the write.
+		for ; younger[0].CreateRevision > e.CreateRevision; younger = younger[1:] {
+			if other := readRecord(s, younger[0]); other != nil && other.Sender == r.Sender {
+				releasedSince = releasedSince.union(other.Released)
+			}
+		}
 		b := x.readBacklog(s, sibling)
-		mayWork := b.later(s).union(releasedSince(s, service, e.CreateRevision))
+		mayWork := b.later(s).union(releasedSince)
 		for _, k := range b.keys {
 			writes := slices.DeleteFunc(slices.Clone(k.after(b.released)), mayWork.has)
 			if len(writes) > 0 && slices.Contains(r.Layers, k.layer) {
@@ -85,23 +98,29 @@ func (x *Index) inheritFailures(s *fsm.State, service Service, r *record, now ti
 	}
 	r.Trials = []trial{{
 		Values: r.Released, SinceMs: now.UnixMilli(), Departure: &departure{AtMs: now.UnixMilli()},
-		Failure: &failure{UpTo: slices.Max(failed), AtMs: now.UnixMilli(), Keys: marksOf(keys), IsReported: true},
+		Failure: &failure{UpTo: slices.Max(failed), AtMs: now.UnixMilli(), Keys: marksOf(sortedSet(keys)), IsReported: true},
 	}}
 	r.Released = r.Released.without(only(failed...))
 }
 
-// releasedSince returns the writes that the siblings of a service have released, if their records began after a
-// revision. A release that was given up keeps its failure, and must not pass that on to all later ones.
-func releasedSince(s *fsm.State, service Service, revision uint64) (released version) {
+// youngestSiblings returns the records with the same principal and last layer, the youngest first. It returns none
+// unless one of them has a failure.
+func youngestSiblings(s *fsm.State, service Service) []*fsm.Entry {
 	for e := range s.ScanEntries(service.siblings(), "") {
-		if e.CreateRevision <= revision {
-			continue
-		}
-		if r := readRecord(s, e); r != nil && r.Sender == service.sender {
-			released = released.union(r.Released)
+		if failureID(e.Now) != "" {
+			return slices.SortedFunc(s.Entries(service.siblings(), ""), func(a, b *fsm.Entry) int {
+				return cmp.Compare(b.CreateRevision, a.CreateRevision)
+			})
 		}
 	}
-	return released
+	return nil
+}
+
+// hasFailedValue reports whether a key still has a value that has failed. Until that is replaced, even a job that runs
+// once a week must not get it.
+func (b *backlog) hasFailedValue(s *fsm.State) bool {
+	mayWork := b.released.union(b.later(s).without(b.shelved))
+	return b.hasFailure() && len(b.beyond(s, mayWork, everything)) > 0
 }
 
 // later returns the writes after the failed ones, without those that repeat a failed value.
@@ -228,8 +247,12 @@ func (n *round) release(isWitness func(*member) bool) {
 	}
 	for i := range n.Trials {
 		t := &n.Trials[i]
-		// For one that refuses its values these are later writes, which it gets after the released values.
-		if !t.Rests && !n.canaryOf(t).refusesValues() && len(n.beyond(n.s, t.Values, n.free)) > 0 {
+		switch {
+		case t.Rests, len(n.beyond(n.s, t.Values, n.free)) == 0:
+		case n.wouldRefuse(t, n.free):
+			t.Rests = true
+		case n.canaryOf(t).refusesValues(): // for it these are later writes, which it gets after the released values
+		default:
 			n.extend(t, n.free)
 		}
 	}

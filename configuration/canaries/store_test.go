@@ -2,6 +2,7 @@ package canaries
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -15,7 +16,7 @@ import (
 
 // testStore is a store without access control, which remembers all its changes.
 type testStore struct {
-	t       *testing.T
+	t       testing.TB
 	s       *fsm.State
 	now     time.Time
 	changes []fsm.Change
@@ -23,7 +24,7 @@ type testStore struct {
 
 var testEpoch = time.UnixMilli(1_800_000_000_000)
 
-func newTestStore(t *testing.T) *testStore {
+func newTestStore(t testing.TB) *testStore {
 	w := &testStore{t: t, s: fsm.New(), now: testEpoch}
 	w.apply(&fsm.Raise{Level: fsm.KnownLevel()})
 	w.apply(&fsm.FoundCluster{ClusterID: "test"})
@@ -34,13 +35,19 @@ func (w *testStore) newID() string { return fmt.Sprint("id-", w.s.Index()) }
 
 func (w *testStore) apply(op fsm.Op) fsm.Decision {
 	w.t.Helper()
-	c := fsm.NewCommand(fsm.Request{ID: w.newID()}, op)
-	c.Stamp = fsm.Stamp{Term: 1, ClockMs: w.now.Sub(testEpoch).Milliseconds(), WallMs: w.now.UnixMilli()}
-	b := w.s.Begin()
-	d := b.Apply(fsm.Position{Index: w.s.Index() + 1, Term: 1}, c)
+	d := w.try(fsm.Request{}, op)
 	if d.Outcome == fsm.OutcomeRefused {
 		w.t.Fatalf("the store refuses %s of %s: %s", d.Op, d.Resource, d.Code)
 	}
+	return d
+}
+
+func (w *testStore) try(r fsm.Request, op fsm.Op) fsm.Decision {
+	r.ID = w.newID()
+	c := fsm.NewCommand(r, op)
+	c.Stamp = fsm.Stamp{Term: 1, ClockMs: w.now.Sub(testEpoch).Milliseconds(), WallMs: w.now.UnixMilli()}
+	b := w.s.Begin()
+	d := b.Apply(fsm.Position{Index: w.s.Index() + 1, Term: 1}, c)
 	w.s, w.changes = b.State(), append(w.changes, b.Changes()...)
 	return d
 }
@@ -65,7 +72,11 @@ func (w *testStore) store(updates []Update) {
 // settle lets a keeper store records until it is content.
 func (w *testStore) settle(k *Keeper) {
 	for updates := k.Plan(w.s, w.now); len(updates) > 0; updates = k.Plan(w.s, w.now) {
-		w.store(updates)
+		for _, u := range updates {
+			if d := w.try(fsm.Request{}, Command(w.s.Level(), "", []Update{u}).Op); d.Outcome == fsm.OutcomeRefused {
+				k.Refused(u, errors.New(string(d.Code)), w.now)
+			}
+		}
 	}
 }
 
@@ -94,7 +105,7 @@ func (c *testConsumer) report() *fsm.Put {
 }
 
 func (w *testStore) verdict(x *Index, s *fsm.State, c *testConsumer) Verdict {
-	return x.Verdict(s, c.service, Caller{Key: c.key, Life: Runs, Now: w.now, LeaderKeepsRecords: true})
+	return x.Verdict(s, c.service, Caller{Key: c.key, Life: Runs, Now: w.now})
 }
 
 // report says that a consumer is in some state with the keys that it gets now.

@@ -35,8 +35,6 @@ type Caller struct {
 	Key  string // of its report
 	Life Life
 	Now  time.Time
-
-	LeaderKeepsRecords bool // is false while a node of release 0.12.0 leads
 }
 
 // Verdict says what one consumer may use. With the zero value, only stages hold anything back.
@@ -58,7 +56,7 @@ type Verdict struct {
 func (x *Index) Verdict(s *fsm.State, service Service, c Caller) Verdict {
 	l := x.lookupOf(s, service)
 	r, v := l.read(s), Verdict{index: x}
-	mayStandStill := s.Level() < fsm.Level8 && (!c.LeaderKeepsRecords || s.NeedsToken(l.key) || !s.Allows(c.Who, fsm.RightWrite, l.key))
+	mayStandStill := s.Level() < fsm.Level8 && (s.NeedsToken(l.key) || !s.Allows(c.Who, fsm.RightWrite, l.key))
 	if r != nil && !mayStandStill {
 		v.layers = r.Layers
 		return x.holdsOf(s, l, r).verdictFor(s, v, l.key, c, nil)
@@ -115,7 +113,7 @@ func (h *holds) verdictFor(s *fsm.State, v Verdict, recordKey string, c Caller, 
 	case h.IdleMs != 0 && !h.HasFleet && !own.canTry():
 		gets = h.valuesWhileIdle(s)
 	case t == nil || t.Rests:
-	case own.refusesValues() && len(h.beyond(s, t.Values, h.free)) > 0: // it is about to rest
+	case (t.Refused || own.refusesValues()) && len(h.beyond(s, t.Values, h.free)) > 0: // it is about to rest
 	default:
 		v.IsCanary, gets = true, t.Values.union(h.free)
 		isPinned = own != nil && own.Revision > h.released.complete() && !own.isHealthy() && t.Failure == nil

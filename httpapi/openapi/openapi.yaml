@@ -3966,7 +3966,8 @@ components:
       description: >-
         A consumer that tries writes for its service. The others keep the released values until it
         passes. To release the writes yourself, put `revision` as text into the key `rollouts/` +
-        `prefix` + `@accepted`.
+        `prefix` + `@accepted`. That releases all earlier writes under the prefix too, and the node
+        doesn't refuse it. So look at `failedKeys` and `overFailure` first.
       required: [name, state, waiting]
       properties:
         name: {type: string}
@@ -3983,6 +3984,18 @@ components:
         prefix: {type: string, description: It has the newest write in `keys`. Absent if you may not read it.}
         revision: {type: integer, format: int64, description: Of that write or restore. Absent with `prefix`.}
         restored: {type: boolean, description: They also wait because of a restore.}
+        failedKeys:
+          type: array
+          description: >-
+            The failed keys of any service that an accept of `prefix` and `revision` would release.
+            There are at most 20.
+          items: {type: string}
+        moreFailedKeys: {type: integer, format: int64, description: How many keys `failedKeys` leaves out.}
+        overFailure:
+          type: boolean
+          description: >-
+            That accept would also release an earlier write that has failed. It is then not advised,
+            and the command refuses it.
         keys:
           type: array
           description: >-

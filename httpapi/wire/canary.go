@@ -28,6 +28,12 @@ type Canary struct {
 	Revision uint64 `json:"revision,omitempty"`
 	Restored bool   `json:"restored,omitempty"` // they also wait because of a restore
 
+	// FailedKeys are the failed keys of any service that an accept of Prefix and Revision would release; at most 20.
+	// OverFailure says that an earlier write has failed, which the accept would release too. It is then refused.
+	FailedKeys     []string `json:"failedKeys,omitempty"`
+	MoreFailedKeys int64    `json:"moreFailedKeys,omitempty"` // how many are left out
+	OverFailure    bool     `json:"overFailure,omitempty"`
+
 	// Keys are those that it tries. Once it fails, they are those with which the failure began, without the keys
 	// of later writes. There are at most 20, and only those that the caller may read.
 	Keys     []CanaryKey `json:"keys,omitempty"`

@@ -40,7 +40,7 @@ type StageProgress struct {
 	Failure  string `json:"failure,omitempty"`  // why the open stage can't succeed
 	Retained bool   `json:"retained,omitempty"` // the prefix has a retention, so the store keeps its previous values
 
-	// LeaderSteers is false if the leader runs release 0.12.0, which leaves each rollout to its pipeline.
+	// LeaderSteers is always true. The apply of release 0.13.0 refuses a node that leaves it out.
 	LeaderSteers bool `json:"leaderSteers,omitempty"`
 
 	// These count the live consumers to which the change makes a difference, as far as that is known.

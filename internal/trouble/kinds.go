@@ -123,8 +123,9 @@ var (
 		"Free the port of --pprof, or choose another one.", hclog.Warn, 0,
 	}
 	Canaries = Kind{
-		"canaries", "the record of a service's canary is not stored, so a write may reach all its instances untried",
-		"If the leader runs an older release, upgrade it. If the error names a quota or the size of the store, free space or raise that limit. " +
+		"canaries", "the record of a service's canary can't be stored",
+		"If the error names a quota or the size of the store, free space or raise that limit. Until then, a write may reach all instances untried. " +
+			"If a write has failed in the service, later ones wait instead, and only --now and the rollback pass. " +
 			"A missing token or right stops mattering once the upgrade is finalized.", hclog.Warn, 0,
 	}
 	Logins = Kind{

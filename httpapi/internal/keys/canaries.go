@@ -4,7 +4,6 @@ import (
 	"github.com/fencekv/fencekv/configuration/canaries"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
-	"github.com/fencekv/fencekv/httpapi/internal/releases"
 )
 
 // canaryVerdict says what a consumer of some layers may use. consumer is the key of its report, and may be empty. It
@@ -17,8 +16,5 @@ func (s *Watches) canaryVerdict(c *call.Call, state *fsm.State, layers []string,
 	if !takesPart {
 		return canaries.Verdict{}, false
 	}
-	leader, _ := s.Node.Leader()
-	return s.Canaries.Verdict(state, service, canaries.Caller{
-		Who: c.Who, Key: consumer, Life: life, Now: s.Access.Clock.Now(), LeaderKeepsRecords: releases.AreKept(state, leader),
-	}), true
+	return s.Canaries.Verdict(state, service, canaries.Caller{Who: c.Who, Key: consumer, Life: life, Now: s.Access.Clock.Now()}), true
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
-	"github.com/fencekv/fencekv/httpapi/internal/releases"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -41,9 +40,7 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 	status := statusOf(state, q)
 	status.Advice = advice.ForStatus(status, statusReader(state, q))
 	if stages {
-		leader, _ := h.Watches.Node.Leader()
-		// The state learns the release of a node only a moment after its start.
-		status.Stages.LeaderSteers = h.Watches.Node.IsLeader() || releases.AreKept(state, leader)
+		status.Stages.LeaderSteers = true
 	}
 	list := call.JsonList{Call: c}
 	for _, consumer := range status.Consumers {

@@ -6,38 +6,34 @@ package releases
 
 import (
 	"context"
-	"errors"
 	"iter"
 	"slices"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cluster/watch"
 	"github.com/fencekv/fencekv/configuration/canaries"
 	"github.com/fencekv/fencekv/configuration/history"
 	"github.com/fencekv/fencekv/configuration/schema"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/sys/coarse"
 	"github.com/fencekv/fencekv/internal/trouble"
 )
 
 const (
 	// roleInterval is how often a node looks whether it has become the leader, or has ceased to be.
-	roleInterval = 250 * time.Millisecond
+	roleInterval = 200 * time.Millisecond
 	// After a round, the leader pauses for a multiple of the time that it took to decide. So the reports of a large
 	// fleet share few rounds, and a single write waits for none.
 	pausePerWork = 9
 	maxPause     = 200 * time.Millisecond
-	// olderLeaderInterval is how often a follower says that nobody keeps the records.
-	olderLeaderInterval = 10 * time.Second
 )
 
 // Node is the part of a node that this package uses.
 type Node interface {
 	IsLeader() bool
-	Leader() (cluster.Peer, bool)
 	Read(ctx context.Context) (*fsm.State, error)
 	Stale() (*fsm.State, time.Duration)
 	Watch(ctx context.Context, prefix string, after uint64) (*watch.Watcher, error)
@@ -67,12 +63,6 @@ func NewIndex(node Node, schemas *schema.Checker) *canaries.Index {
 	}
 }
 
-// AreKept reports whether a leader stores records. One that is unknown probably does, or its successor will.
-func AreKept(s *fsm.State, leader cluster.Peer) bool {
-	m := s.Member(leader.Name)
-	return m == nil || !m.HasRun() || m.Format >= fsm.Level8
-}
-
 // Leader keeps the records while its node leads.
 type Leader struct {
 	Node     Node
@@ -84,36 +74,24 @@ type Leader struct {
 
 // Run returns when ctx has ended.
 func (l *Leader) Run(ctx context.Context) {
-	role, older := time.NewTicker(roleInterval), time.NewTicker(olderLeaderInterval)
-	defer role.Stop()
-	defer older.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-older.C:
-			l.checkLeader()
-		case <-role.C:
+		case <-nextLook():
 			if l.Node.IsLeader() {
-				l.lead(ctx, role.C)
+				l.lead(ctx)
+			} else {
+				l.Troubles.End(trouble.Canaries, "") // the leader reports that
 			}
 		}
 	}
 }
 
-var errOlderLeader = errors.New("the leader runs an older release")
-
-func (l *Leader) checkLeader() {
-	var problem error
-	leader, _ := l.Node.Leader()
-	if s, _ := l.Node.Stale(); !AreKept(s, leader) && canaries.HasConsumers(s) {
-		problem = errOlderLeader
-	}
-	l.Troubles.Check(l.Log, trouble.Canaries, "", problem)
-}
+func nextLook() <-chan time.Time { return time.After(coarse.Wait(roleInterval)) }
 
 // lead returns when the node has ceased to lead, or must begin anew.
-func (l *Leader) lead(ctx context.Context, tick <-chan time.Time) {
+func (l *Leader) lead(ctx context.Context) {
 	s, err := l.Node.Read(ctx) // the time limits of a trial must not run out on reports that are yet to be applied
 	if err != nil {
 		return
@@ -127,7 +105,7 @@ func (l *Leader) lead(ctx context.Context, tick <-chan time.Time) {
 		pause := time.After(min(pausePerWork*time.Since(began), maxPause))
 		l.store(ctx, s.Level(), keeper, updates)
 		l.reportProblem(keeper)
-		if watchErr != nil || !l.awaitWork(ctx, signal, keeper.DueAt(), tick) {
+		if watchErr != nil || !l.awaitWork(ctx, signal, keeper.DueAt()) {
 			return
 		}
 		<-pause
@@ -137,14 +115,14 @@ func (l *Leader) lead(ctx context.Context, tick <-chan time.Time) {
 }
 
 // awaitWork returns false if the node must stop leading. dueAt may be zero.
-func (l *Leader) awaitWork(ctx context.Context, signal *signal, dueAt time.Time, tick <-chan time.Time) bool {
+func (l *Leader) awaitWork(ctx context.Context, signal *signal, dueAt time.Time) bool {
 	for l.Node.IsLeader() {
 		select {
 		case <-ctx.Done():
 			return false
 		case <-signal.ready():
 			return true
-		case <-tick:
+		case <-nextLook():
 			if !dueAt.IsZero() && !l.Now().Before(dueAt) {
 				return true
 			}

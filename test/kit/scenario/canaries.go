@@ -17,9 +17,9 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// keepRecords does the leader's work, unless no service waits for canaries, or the leader has release 0.12.0.
+// keepRecords does the leader's work, unless no service waits for canaries, or the leader is stalled.
 func (w *world) keepRecords() {
-	if w.keeper == nil || w.hasOldLeader {
+	if w.keeper == nil || w.isStalled {
 		return
 	}
 	for updates := w.keeper.Plan(w.s, time.Now()); len(updates) > 0; updates = w.keeper.Plan(w.s, time.Now()) {
@@ -34,7 +34,7 @@ func (w *world) keepRecords() {
 
 // elect begins the term of a leader that remembers nothing.
 func (w *world) elect(s *step) {
-	_, w.hasOldLeader = s.take("old")
+	_, w.isStalled = s.take("stalled")
 	w.keeper = &canaries.Keeper{Index: w.newIndex(), Since: time.Now()}
 }
 
@@ -58,7 +58,7 @@ func (w *world) verdictOf(p *process, life canaries.Life) canaries.Verdict {
 	if !takesPart || !p.obeys {
 		return canaries.Verdict{}
 	}
-	return w.node.Verdict(w.s, service, canaries.Caller{Who: who, Key: p.key, Life: life, Now: time.Now(), LeaderKeepsRecords: !w.hasOldLeader})
+	return w.node.Verdict(w.s, service, canaries.Caller{Who: who, Key: p.key, Life: life, Now: time.Now()})
 }
 
 // printRecords says how many records the store has, and why the leader can't store one.
@@ -147,7 +147,7 @@ func (w *world) printCanaries(s *step) {
 	canaries.AddToStatus(w.s, status, time.Now(), q.MayRead)
 	w.print(status.State)
 	for _, c := range status.Canaries {
-		w.print(c.Name, c.State, w.fields(c, "Name", "State", "Keys", "Undo", "UndoKeys", "MoreUndoKeys", "NoUndo"))
+		w.print(c.Name, c.State, w.fields(c, "Name", "State", "Keys", "Undo", "UndoKeys", "MoreUndoKeys", "NoUndo", "FailedKeys", "MoreFailedKeys", "OverFailure"))
 		for _, k := range c.Keys {
 			w.print(" ", k.Key, w.fields(k, "Key", "Released"), fmt.Sprint("released=v", k.Released))
 		}

@@ -40,9 +40,9 @@ type world struct {
 	revisions map[string]uint64 // by name
 	names     map[uint64]string // by revision
 
-	node         *canaries.Index  // nil unless a service waits for canaries
-	keeper       *canaries.Keeper // the same
-	hasOldLeader bool
+	node      *canaries.Index  // nil unless a service waits for canaries
+	keeper    *canaries.Keeper // the same
+	isStalled bool
 
 	services  map[string]*service
 	processes map[string]*process  // that run, by name
