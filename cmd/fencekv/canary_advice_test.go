@@ -48,6 +48,24 @@ func TestAdviceSparesALaterWrite(t *testing.T) {
 	})
 }
 
+// If this fails, the accept of a harmless write gives an earlier, failed one to all instances.
+func TestAcceptSpreadsNoFailedWrite(t *testing.T) {
+	afterBadPut(t, func(w *world, bad *fleetChange) {
+		w.pass(3 * checkInterval)
+		later := w.change(&fleetChange{layer: bad.layer, name: "level", method: "put"})
+		w.pass(100 * time.Millisecond)
+		accept := fmt.Sprint("rollout accept cfg/web/ --revision ", later.revision)
+		status, _ := w.command("oncall", "rollout status cfg/web/")
+		if !strings.Contains(status, "second canary") || strings.Contains(status, accept) {
+			w.t.Fatalf("want a second canary, and no advice to accept its write:\n%s", status)
+		}
+		for _, line := range []string{accept, strings.Replace(accept, "cfg/web/", "cfg/", 1)} {
+			w.expectOutput(line+" --yes", wire.ExitUsage, "Nothing was changed", "failed: cfg/web/size", "--now", fmt.Sprint("rollback cfg/web/ --only ", bad.revision))
+		}
+		w.expectOutput("rollout accept cfg/web/ --yes", 0, "cfg/web/size", fmt.Sprint("revision ", later.revision))
+	})
+}
+
 // If this fails, accept gives all instances a value that fails its check, without a question.
 func TestAcceptOfCanaryAsks(t *testing.T) {
 	afterBadPut(t, func(w *world, bad *fleetChange) {

@@ -79,10 +79,24 @@ func TestFailedCanaryBesideRollout(t *testing.T) {
 // If this fails, the rollback beside a canary that may still pass undoes a colleague's harmless write.
 func TestSecondCanaryIsSpared(t *testing.T) {
 	first, second := failedCanary(7, "app/a"), failedCanary(9, "app/b")
-	second.State, second.Second = wire.ConsumerTrying, true
+	second.State, second.Second, second.OverFailure = wire.ConsumerTrying, true, true
 	for _, first.State = range []string{wire.ConsumerTrying, wire.ConsumerRefused} {
 		checkActions(t, advice.ForStatus(&wire.RolloutStatus{Prefix: "app/", Canaries: []wire.Canary{first, second}}, unreadable),
-			"undo rollback app/ --only 7", "force rollout accept app/ --revision 7", "force rollout accept app/ --revision 9")
+			"undo rollback app/ --only 7", "force rollout accept app/ --revision 7")
+	}
+}
+
+// If this fails, the advice for a harmless write gives a failed one to all consumers, or doesn't say that it does.
+func TestNoAcceptOverFailure(t *testing.T) {
+	first, second := failedCanary(7, "app/a"), wire.Canary{Prefix: "app/", Revision: 9, Second: true, OverFailure: true}
+	first.FailedKeys, second.FailedKeys = []string{"app/a"}, []string{"app/a"}
+	want := []string{
+		"If you are sure that the values of app/a are good, give them to all consumers: fencekv rollout accept app/ --revision 7",
+		"A later write can't be accepted, because that would also release what has failed: app/a. Repeat the write with --now, or roll the failed write back first",
+	}
+	got := advice.Lines(plainShell{}, advice.Accepting([]wire.Canary{first, second, second}), strings.Clone)
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("the advice (-want +got):\n%s", diff)
 	}
 }
 
