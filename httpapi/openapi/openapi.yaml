@@ -4282,7 +4282,7 @@ components:
 
     Trials:
       type: object
-      description: What `apply` must know to repeat trials. It is absent below cluster level 6.
+      description: What `apply` must know to repeat trials.
       properties:
         obstacle: {type: string, description: Why a rollout can't repeat trials.}
         unfilled: {type: integer, format: int64, description: "Places that wait for a successor, and must not pass."}
@@ -4321,7 +4321,7 @@ components:
 
     StageServices:
       type: object
-      description: Replaces `through` if a size is `each`. It is absent below cluster level 5.
+      description: Replaces `through` if a size is `each`.
       properties:
         through:
           type: object
