@@ -45,7 +45,7 @@ func TestOutageIsNoBake(t *testing.T) {
 		for range 120 {
 			time.Sleep(time.Second)
 			if r := s.rollout(); r.Stage != nil && r.Stage.Number > 1 {
-				t.Fatalf("the first stage has passed: %+v", r)
+				s.t.Fatalf("the first stage has passed: %+v", r)
 			}
 		}
 		s.nodeHasEnded(wire.PhaseRolledBack)

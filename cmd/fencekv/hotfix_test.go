@@ -145,15 +145,15 @@ func TestTransactionIsHotfix(t *testing.T) {
 					s.fencekv("put shop/pay true"+s.asAdmin, "", 0, "")
 					s.fencekv("put shop/ship true"+s.asAdmin, "", 0, "")
 				}
-				ctx, kv := t.Context(), s.admin()
+				ctx, kv := s.t.Context(), s.admin()
 				lease, err := kv.Lock(ctx, "shop/", client.LockOptions{})
 				if err != nil {
-					t.Fatal(err)
+					s.t.Fatal(err)
 				}
 				off := func(key string) client.Op { return client.PutOp(key, []byte("false"), client.Condition{}) }
 				_, err = kv.Txn(ctx, "shop/", []client.Op{off("shop/pay"), off("shop/ship")}, append(c.options, lease.Fence())...)
 				if err := errors.Join(err, lease.Release(ctx)); err != nil {
-					t.Fatal(err)
+					s.t.Fatal(err)
 				}
 				s.fencekv("apply - shop/"+s.asAdmin, file, wire.ExitUsage, "(?s)would revert .*hotfix.*shop/pay.*shop/ship")
 				s.fencekv("get shop/pay"+s.asAdmin, "", 0, "^false")
