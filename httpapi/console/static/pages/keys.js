@@ -3,13 +3,15 @@
 import { h } from "../lib/dom.js";
 import { covers } from "../lib/rights.js";
 import { emptyState, pageHeader } from "../lib/ui.js";
+import { withActions } from "./keys/actions.js";
 import { KeyDetail } from "./keys/detail.js";
 import { createKey } from "./keys/editor.js";
 import { FolderDetail } from "./keys/folder.js";
 import { keySearch } from "./keys/search.js";
 import { KeyTree, isFolder } from "./keys/tree.js";
 
-export function mount(root, context) {
+export function mount(root, page) {
+  const context = withActions(page);
   const { rights } = context;
   let path = "";
   const writable = rights.scopes("write").filter((scope) => rights.can("read", scope));

@@ -4,6 +4,7 @@ import { h, render } from "../lib/dom.js";
 import { count, plural, time } from "../lib/format.js";
 import { pacedBy } from "../lib/poll.js";
 import { badge, pageHeader } from "../lib/ui.js";
+import { withActions } from "./keys/actions.js";
 import { checksFor } from "./overview/checks.js";
 import { recentChanges } from "./overview/recent.js";
 
@@ -21,7 +22,8 @@ const PROGRESS = {
   complete: ["OK", "ok"],
 };
 
-export function mount(root, context) {
+export function mount(root, page) {
+  const context = withActions(page);
   const view = h("div", { class: "stack" });
   const recent = recentChanges(context);
   const unfolded = new Set(); // the lists whose further findings the user has opened

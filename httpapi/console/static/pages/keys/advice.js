@@ -1,12 +1,10 @@
 // Shows the node's advice, and turns its actions into buttons and links. Nothing is decided here.
+// The context needs the `actions` of actions.js.
 
 import { h } from "../../lib/dom.js";
 import { shellCommand } from "../../lib/format.js";
 import { folderLink } from "./causes.js";
-import { spreadKey } from "./editor.js";
-import { offerEnding } from "./endrollout.js";
 import { keyLink } from "./parts.js";
-import { offerTreeUndo } from "./rollback.js";
 
 // The pages have titles for the first two. The third is about a flag, and the last is a button.
 const UNSHOWN = ["failed", "cause", "urgent", "option"];
@@ -25,19 +23,19 @@ export function adviceLines(context, advice, refresh, own) {
 
 function adviceLine(context, line, refresh, hasSeveral) {
   const { code, text, action, prefix, revision, only, key, version } = line;
-  const { rights } = context;
+  const { rights, actions } = context;
   const say = (...rest) => h("p", `${text}: `, rest, ".");
   const offer = (label, name, act) => h("p", { class: "row offer", "data-key": name },
     `${text}:`,
     h("button", { "aria-label": name, onclick: () => act().finally(refresh) }, label));
   if (code === "force" && key && rights.can("write", key)) {
-    return offer("Skip the canary", undefined, () => spreadKey(context, key));
+    return offer("Skip the canary", undefined, () => actions.spread(key));
   }
   switch (action) {
     case "rollback":
       if (!rights.can("write", prefix)) return say(`you need the right “write” on ${prefix}`);
       return offer(hasSeveral ? `Roll back ${prefix}` : "Roll back",
-        `Roll back the change of ${prefix}`, () => offerTreeUndo(context, prefix, only));
+        `Roll back the change of ${prefix}`, () => actions.undo(prefix, only));
     case "rollback-key": return say("roll ", keyLink(key, ""), ` back to v${version}`);
     case "delete": return say("delete ", keyLink(key, ""));
     case "spread": return say(`you need the right “write” on ${key}`);
@@ -57,7 +55,7 @@ export function endButtons(context, { prefix, change, rollout, advice = [] }, re
   if (!rollout || !context.rights.can("write", prefix)) return [];
   return advice.filter(({ code }) => code === "option").map(({ action }) => {
     const text = action === "abort" ? "Abort" : "Accept";
-    const onclick = () => offerEnding(context, { rollout, change }, action).finally(refresh);
+    const onclick = () => context.actions.end({ rollout, change }, action).finally(refresh);
     const label = `${text} the rollout of ${prefix}`;
     return h("button", { "data-key": text, "aria-label": label, onclick }, text);
   });
