@@ -149,6 +149,10 @@ func TestTreeSchemaAndRights(t *testing.T) {
 		`{"keys":["app/free/next_token","other/url","other/per_token","other/password","other/db_password","other/note"]}`))
 	equal(t, "shown", []string{"app/free/next_token"}, found.Shown)
 	equal(t, "passwords", []string{"other/url", "other/password", "other/db_password"}, found.Passwords)
+	for key, want := range map[string]bool{"other/next_token": false, "other/password": true, "other/url": true} {
+		found = decode[wire.WriteOnly](g.as("ops", "POST", "/v1/write-only", `{"keys":["`+key+`"],"valueBase64":"MQ=="}`))
+		equal(t, key+" is masked once it is 1", want, len(found.Passwords) > 0)
+	}
 	g.as("web", "POST", "/v1/write-only", `{"keys":["app/bill/file"]}`).fails(wire.CodeForbidden)
 
 	const guess = `{"keys":["pins/a"],"valueBase64":"MQ=="}`

@@ -998,7 +998,8 @@ paths:
         need not exist. Changes nothing.
         `FOLDER/@tree` stands for all keys that the folder could have.
         Needs the right `read` or `write` on each key. With `valueBase64`, it also finds the earlier
-        versions of one key that have that value, and needs both rights.
+        versions of one key that have that value, and needs both rights. `passwords` then holds for
+        the time after that value is written.
       requestBody:
         required: true
         content:

@@ -5,7 +5,8 @@ type WriteOnlyQuery struct {
 	Keys []string `json:"keys"`
 
 	// ValueBase64 asks which earlier versions of the only key have this value, or a password that it
-	// contains and the key has lost. It needs the rights to read and to write.
+	// contains and the key has lost. It needs the rights to read and to write. WriteOnly.Passwords
+	// then holds for the time after this value is written.
 	ValueBase64 *[]byte `json:"valueBase64,omitempty"`
 }
 

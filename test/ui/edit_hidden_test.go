@@ -3,6 +3,7 @@
 package ui
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -147,5 +148,54 @@ func expectDocument(t *testing.T, n *harness.Node, want string) {
 	t.Helper()
 	if got := strings.TrimSpace(string(n.Send(t, "GET", "/v1/document/app/", nil, nil).Body)); got != want {
 		t.Errorf("the document is %s, want %s", got, want)
+	}
+}
+
+// If this fails, somebody saves a password that the review calls hidden, and then everybody sees it.
+func TestReviewSaysWhatStaysHidden(t *testing.T) {
+	t.Parallel()
+	n := startForEdits(t)
+	n.Put(t, "app/empty/next_token", "", nil)
+	p := open(t, n.URL+"/ui/#/keys?key=app/")
+	const hidden, shown = "The value is hidden, because it is a password", "After the save, the console and plans show this value"
+	for _, c := range []struct {
+		key, value string
+		covers     bool
+		review     string
+		isShown    bool
+	}{
+		{key: "app/next_token", value: "4821", review: shown, isShown: true},
+		{key: "app/empty/next_token", value: "4822", review: shown, isShown: true},
+		{key: "app/password", value: "/run/password", review: shown, isShown: true},
+		{key: "app/motto", value: "swordfish", covers: true, review: shown, isShown: true},
+		{key: "app/db_password", value: "4823", review: hidden},
+		{key: "app/db", value: "postgres://app:hunter2@db/app", covers: true, review: hidden},
+		{key: "app/queue", value: "amqp://app:hunter3@mq/app", review: "After the save, the console hides this value"},
+	} {
+		p.press("New key")
+		p.fill("[name=key]", c.key)
+		p.fill("textarea", c.value)
+		if c.covers {
+			p.await("!(" + valueIsCovered + ")")
+			p.click("[name=hide]")
+		}
+		p.press("Review")
+		p.see(c.review)
+		if c.isShown {
+			p.seeNo(hidden)
+			p.seeNo(c.value)
+		}
+		if c.key == "app/motto" {
+			p.checkLooks("hidden-only-here")
+		}
+		p.fill("[name=reason]", "a new value")
+		p.click("dialog [type=submit]")
+		p.closeResult("was applied")
+		p.await(fmt.Sprintf(`document.querySelector(".key-detail h2").innerText == %q`, c.key))
+		if c.isShown {
+			p.see(c.value)
+		} else {
+			p.see(hidden)
+		}
 	}
 }

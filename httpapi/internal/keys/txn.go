@@ -194,7 +194,7 @@ func (h *Handlers) FindWriteOnly(w http.ResponseWriter, c *call.Call) error {
 	if err != nil {
 		return err
 	}
-	response := sortByMask(state, c.Who, body.Keys, marks)
+	response := sortByMask(state, c.Who, body, marks)
 	response.Read = read
 	w.Header()[wire.HeaderOutcome] = call.Outcomes[wire.NotApplied]
 	if body.ValueBase64 != nil {

@@ -21,6 +21,11 @@ export function reveal(text) {
   return text.replace(UNSEEN, (c, kept) => kept ?? codeOf(c));
 }
 
+/** Also spells out the spaces that nobody sees in a key: at the ends of its parts, or repeated. */
+export function revealName(name) {
+  return reveal(name).replace(/(?<=^|[\s/])\s|\s(?=$|\/)/g, codeOf);
+}
+
 function codeOf(c) {
   if (c === "\r") return "␍";
   return `‹U+${c.codePointAt(0).toString(16).toUpperCase().padStart(4, "0")}›`;

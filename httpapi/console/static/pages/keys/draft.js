@@ -11,6 +11,7 @@ import { editedType, fits, hasForm, typeOfHidden } from "./valuetype.js";
 
 const MAX_FILE_BYTES = 2 ** 20; // no cluster accepts more
 const VERBATIM = { class: "mono", spellcheck: "false", autocapitalize: "off", autocorrect: "off" };
+const ASCII = { pattern: "[ -~]*", title: "Use only ASCII, as in application/json." };
 const TYPES = { string: "String", number: "Number", boolean: "Boolean", date: "Date or time" };
 const HINTS = {
   boolean: "Choose true or false, or another type.",
@@ -30,7 +31,7 @@ export class Draft {
   #control = this.#text; // the one of those three that has the value
   #textField = field("Value", this.#text);
   #valueType = h("select", { name: "valueType", onchange: () => this.#changeType() });
-  #type = h("input", { name: "type", placeholder: "none", maxlength: 256, ...VERBATIM });
+  #type = h("input", { name: "type", placeholder: "none", maxlength: 256, ...ASCII, ...VERBATIM });
   #file = h("input", { name: "file", type: "file", onchange: () => this.#loadFile() });
   #extras = h("div", { class: "editor-fields" },
     field("Content type", this.#type),
@@ -41,6 +42,7 @@ export class Draft {
   #permanent = h("input", { name: "permanent", type: "checkbox" });
   #permanentField = h("label", { class: "row" }, this.#permanent, "Make the key permanent");
   #note = h("p", { class: "muted", role: "status" });
+  #givenParts; // of the key or the folder with which the draft began
   #source; // {bytes, text, isFile}: the stored value or the file, before any edits
   #withheld; // the stored value is not in the field, and an empty field stands for it
   #masked = false; // the node's answer for the key
@@ -49,6 +51,7 @@ export class Draft {
   constructor(key, seen, { naming = false, masked = false }) {
     this.seen = seen;
     this.#name.value = key;
+    this.#givenParts = key.split("/");
     this.#type.value = seen.contentType ?? "";
     this.#withheld = masked && !seen.deleted;
     this.#text.onkeydown = (event) => this.#submitOnEnter(event);
@@ -74,8 +77,10 @@ export class Draft {
     this.offerPermanence(seen);
   }
 
+  /** A name is often pasted with a space, so the parts that the user has typed are trimmed. */
   get key() {
-    return this.#name.value;
+    return this.#name.value.split("/")
+      .map((part, i) => (part === this.#givenParts[i] ? part : part.trim())).join("/");
   }
 
   /** Reports whether the review must not show the values. */
@@ -123,7 +128,7 @@ export class Draft {
   focus() {
     const first = [this.#name, this.#control, this.#type].find((input) => input.checkVisibility());
     first.focus();
-    if (first === this.#name) first.setSelectionRange(this.key.length, this.key.length);
+    if (first === this.#name) first.setSelectionRange(first.value.length, first.value.length);
     if (first === this.#line) first.select();
   }
 

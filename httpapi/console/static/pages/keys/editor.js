@@ -5,12 +5,14 @@
 
 import { mayOpenDialog, showDialog } from "../../lib/dialog.js";
 import { h, render } from "../../lib/dom.js";
+import { revealName } from "../../lib/reveal.js";
 import { navigate } from "../../lib/router.js";
 import { errorNotice, field } from "../../lib/ui.js";
 import { Draft } from "./draft.js";
 import { nowOption } from "./now.js";
 import { showResult } from "./result.js";
 import { conflictView, effectView, maySave, reviewOf } from "./review.js";
+import { isFolder } from "./tree.js";
 import { ABSENT, maskedKeys, readVersion } from "./value.js";
 import { editedType } from "./valuetype.js";
 import { applyChange, entryOf, keyChange } from "./write.js";
@@ -78,7 +80,9 @@ async function isMasked(client, key) {
 }
 
 async function currentVersion(client, key) {
-  const entry = await entryOf(client, key);
+  const entry = await entryOf(client, key).catch((error) => {
+    throw error.problem?.field === "key" ? new Error(`The ${error.problem.detail}.`) : error;
+  });
   return entry ? readVersion(client, key, entry) : ABSENT;
 }
 
@@ -108,11 +112,12 @@ class Editor {
     this.#hasFields = mode === "create" || mode === "edit";
     this.#draft = draft;
     this.#reasonField = field("Reason", draft.reason);
+    const name = revealName(draft.key);
     const title = {
       create: "New key",
-      edit: `Edit ${draft.key}`,
-      delete: `Delete ${draft.key}?`,
-      spread: `Give ${draft.key} to all consumers?`,
+      edit: `Edit ${name}`,
+      delete: `Delete ${name}?`,
+      spread: `Give ${name} to all consumers?`,
     };
     const onsubmit = (event) => {
       event.preventDefault();
@@ -177,10 +182,9 @@ class Editor {
     const draft = this.#draft;
     const { key } = draft;
     this.#review = undefined;
-    if (key.endsWith("/")) throw new Error("Add the name of the key after the last slash.");
-    const [current, masked] =
-      await Promise.all([currentVersion(client, key), isMasked(client, key)]);
-    draft.setMasked(masked);
+    if (isFolder(key)) throw new Error("Add the name of the key after the last slash.");
+    const current = await currentVersion(client, key); // first, because it explains a bad name
+    draft.setMasked(await isMasked(client, key));
     draft.offerPermanence(current);
     const review = await reviewOf(this.#context, draft, current, this.#targetOver(current));
     // A draft of a new key must never replace a value without saying so.

@@ -4,6 +4,7 @@ import { numbered } from "../../lib/copy.js";
 import { h } from "../../lib/dom.js";
 import { count, time } from "../../lib/format.js";
 import { actorOf } from "../../lib/people.js";
+import { revealName } from "../../lib/reveal.js";
 import { href, remember, remembered } from "../../lib/router.js";
 import { badge, when } from "../../lib/ui.js";
 
@@ -17,14 +18,16 @@ export function backLink() {
 export function breadcrumbs(path, rights) {
   return path.split(/(?<=\/)/).map((part, i, parts) => {
     const key = parts.slice(0, i + 1).join("");
+    const name = revealName(part);
     const linked = key !== path && rights.can("read", key);
-    return linked ? h("a", { href: href("keys", { key }) }, part) : part;
+    return linked ? h("a", { href: href("keys", { key }) }, name) : name;
   });
 }
 
 /** Links to a key by its name within a folder. */
 export function keyLink(key, prefix) {
-  return h("a", { class: "mono", href: href("keys", { key }) }, key.slice(prefix.length));
+  const name = revealName(key.slice(prefix.length));
+  return h("a", { class: "mono", href: href("keys", { key }) }, name);
 }
 
 /** Returns the folder that has a key. That of a folder is itself. */

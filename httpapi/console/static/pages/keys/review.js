@@ -2,25 +2,35 @@
 
 import { h } from "../../lib/dom.js";
 import { duration, plural } from "../../lib/format.js";
-import { reveal } from "../../lib/reveal.js";
+import { reveal, revealName } from "../../lib/reveal.js";
 import { authorOf, reasonOf, verdict } from "./parts.js";
-import { diffView, note, valueView } from "./value.js";
+import { diffView, note, valueView, willBeMasked } from "./value.js";
 import { afterWrite, kindFor, typeOfVersion, typeWarning } from "./valuetype.js";
+
+const HIDDEN_HERE = "Only this dialog hides the value.";
+const WILL_SHOW = "After the save, the console and plans show this value to all who may read the " +
+  "key. To hide it, use a folder named secrets/, or mark the key as writeOnly in a schema.";
+const WILL_HIDE = "After the save, the console hides this value, because it looks like a password " +
+  "or contains one.";
 
 /**
  * Asks the store what would happen if `target` replaced `seen`, the current version. The result has
  * the fields that keyChange needs, and:
  *
  *   after       the version that the store would have
- *   masked      the values must not be shown
+ *   masked      the review must not show the values
+ *   willMask    views will hide them after the save
  *   fenced      the write takes the key's lock
  *   endsExpiry  the key had a TTL or a lease, and will be permanent
  *   refusals    why the write would fail
  */
-export async function reviewOf({ client, rights }, draft, seen, target) {
+export async function reviewOf(context, draft, seen, target) {
+  const { client, rights } = context;
   const { key } = draft;
   const kind = kindFor(seen, target);
-  const common = { seen, masked: draft.isHidden };
+  const masked = draft.isHidden;
+  const willMask = target.deleted ? masked : await willBeMasked(context, key, target.bytes);
+  const common = { key, seen, masked, willMask };
   const expires = seen.leased && !seen.deleted;
   if (expires && !target.deleted && !draft.isPermanent) {
     // A put with a TTL has no kind, but a content type also makes a string.
@@ -73,17 +83,21 @@ export function conflictView({ before, current, masked }) {
 }
 
 export function effectView(review, conflict) {
-  const { seen, after, masked, fenced, keepsExpiry, endsExpiry, refusals } = review;
-  const title = conflict ? "Your change, which replaces theirs" : "Your change";
+  const { key, seen, after, masked, willMask, fenced, keepsExpiry, endsExpiry, refusals } = review;
+  const title = `Your change of ${revealName(key)}${conflict ? ", which replaces theirs" : ""}`;
+  const isNew = seen.revision === 0;
   const warnings = [
+    isNew && reveal(key) !== key && "The name has an invisible character, which programs get too.",
+    masked && !willMask && WILL_SHOW,
     typeWarning(after, review.kind) || unseenWarning(review),
     endsExpiry && "The key will be permanent. It stays until somebody deletes it.",
   ];
   const passes = refusals.length === 0;
   // The same value can be saved to skip its canary, and then its diff shows nothing.
   const value = () => (masked ? outline(after) : isSame(seen, after) && valueView(after, false));
+  const diff = diffView(seen, after, masked, willMask ? undefined : HIDDEN_HERE);
   return [
-    diffCard(title, [diffView(seen, after, masked), !after.deleted && value()]),
+    diffCard(title, [diff, !after.deleted && value(), willMask && !masked && note(WILL_HIDE)]),
     warnings.filter(Boolean).map((text) => h("p", { class: "notice warn", role: "alert" }, text)),
     // The store has no dry run of a put with a TTL.
     keepsExpiry && passes ? expiryNotice(seen) : verdict(refusals),

@@ -2,6 +2,7 @@
 
 import { h, render } from "../../lib/dom.js";
 import { isHidden } from "../../lib/internal.js";
+import { revealName } from "../../lib/reveal.js";
 import { href } from "../../lib/router.js";
 
 const PAGE = 100;
@@ -104,7 +105,8 @@ export function keyItem(key, label, selected) {
 }
 
 function treeLink(key, label, selected) {
-  return h("a", { href: href("keys", { key }), "aria-current": key === selected }, label);
+  return h("a", { href: href("keys", { key }), "aria-current": key === selected },
+    revealName(label));
 }
 
 export function isFolder(path) {

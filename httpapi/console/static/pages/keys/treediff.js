@@ -1,6 +1,7 @@
 // Shows how the keys of a folder differ between two revisions.
 
 import { h, render } from "../../lib/dom.js";
+import { revealName } from "../../lib/reveal.js";
 import { errorNotice } from "../../lib/ui.js";
 import { Pages, actionBadge } from "./parts.js";
 import { ABSENT, decodeVersion, diffView, maskedKeys, note, readVersion } from "./value.js";
@@ -111,6 +112,7 @@ export function goneNotice({ problem }, prefix) {
 function keyDiff(diff, prefix, masked) {
   const [from, to] = diff.sides;
   return h("div", { class: "key-value", "data-key": diff.key },
-    h("p", { class: "row" }, actionBadge(diff.action), h("code", diff.key.slice(prefix.length))),
+    h("p", { class: "row" }, actionBadge(diff.action),
+      h("code", revealName(diff.key.slice(prefix.length)))),
     diffView(from, to, masked));
 }

@@ -33,6 +33,15 @@ export async function maskedKeys(client, keys) {
   return new Set(keys.length > 0 ? await client.writeOnly(keys) : []);
 }
 
+/** Reports whether views will mask a key once it has these bytes. The client can't ask that. */
+export async function willBeMasked({ post }, key, bytes) {
+  const valueBase64 = btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
+  const { writeOnly, passwords = [], detail, title } =
+    await post("/v1/write-only", { body: { keys: [key], valueBase64 } });
+  if (!writeOnly) throw new Error(detail || title);
+  return [...writeOnly, ...passwords].includes(key);
+}
+
 export function valueView({ deleted, bytes, text }, masked) {
   if (deleted) return note("This version is a delete, so it has no value.");
   if (masked) return note(MASKED);
@@ -45,8 +54,8 @@ export function valueView({ deleted, bytes, text }, masked) {
   ];
 }
 
-/** A `masked` one says everything except the lines. */
-export function diffView(from, to, masked) {
+/** A `masked` one says everything except the lines, and has `why` in their place. */
+export function diffView(from, to, masked, why = MASKED) {
   const binary = from.text === null || to.text === null;
   const [before, after] = [from, to].map(({ bytes, text }) => (binary ? hexOf(bytes) : text));
   const deletes = [from, to].filter((version) => version.deleted);
@@ -59,7 +68,7 @@ export function diffView(from, to, masked) {
     retyped.map((sentence) => note(h("strong", sentence))),
     deletes.length < 2 && before === after && !isGuess &&
       note(deletes.length === 0 ? same : "The value is empty."),
-    masked ? note(MASKED) : changedLines(before, after, binary),
+    masked ? note(why) : changedLines(before, after, binary),
   ];
 }
 

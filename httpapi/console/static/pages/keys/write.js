@@ -120,6 +120,7 @@ export async function entryOf(client, key) {
 }
 
 export function checkReason(reason) {
+  if (/\p{Cc}/u.test(reason)) throw new Error("The reason has a tab or another control character.");
   const excess = new TextEncoder().encode(reason).length - MAX_REASON_BYTES;
   if (excess > 0) throw new Error(`The reason is too long. Shorten it by ${excess} bytes.`);
 }

@@ -7,6 +7,7 @@ import { numbered } from "../../lib/copy.js";
 import { h, render } from "../../lib/dom.js";
 import { plural } from "../../lib/format.js";
 import { pacedBy } from "../../lib/poll.js";
+import { revealName } from "../../lib/reveal.js";
 import { href, remember, remembered } from "../../lib/router.js";
 import { badge, filterInput } from "../../lib/ui.js";
 import { preview } from "../keys/folderkeys.js";
@@ -102,7 +103,7 @@ export class LayersTable {
     const { columns, cells, nothing } = this.#view;
     // A secret of one layer is a secret in the others, too, even if they have no schema.
     const line = (row) => h("tr", { "data-key": row.name },
-      h("th", { scope: "row", class: "mono" }, row.name),
+      h("th", { scope: "row", class: "mono" }, revealName(row.name)),
       cells(row, row.keys.some((each) => masked.has(each?.key))).map((cell, i) =>
         h("td", { "data-label": columns[i] }, cell)));
     const partial = this.#contains || this.#pages.cursor;

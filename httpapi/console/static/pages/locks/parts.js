@@ -3,6 +3,7 @@
 import { copyable } from "../../lib/copy.js";
 import { h } from "../../lib/dom.js";
 import { count, duration } from "../../lib/format.js";
+import { revealName } from "../../lib/reveal.js";
 import { href } from "../../lib/router.js";
 import { badge } from "../../lib/ui.js";
 
@@ -30,7 +31,7 @@ export function enforcementBadge({ issued, maxToken, enforcedBy }) {
 }
 
 export function lockLink(resource) {
-  return h("a", { class: "mono", href: href("locks", { resource }) }, resource);
+  return h("a", { class: "mono", href: href("locks", { resource }) }, revealName(resource));
 }
 
 /** Links to the queue in which callers wait for any slot of a prefix. */

@@ -4,6 +4,7 @@ import { fact } from "../../lib/copy.js";
 import { carriesToken } from "../../lib/decisions.js";
 import { h } from "../../lib/dom.js";
 import { time } from "../../lib/format.js";
+import { revealName } from "../../lib/reveal.js";
 import { href } from "../../lib/router.js";
 import { badge } from "../../lib/ui.js";
 import { senderName, whyRefused } from "./wording.js";
@@ -18,7 +19,7 @@ export function refusalRow(d, holder, { rights, lookUp }) {
   return h("details", { class: "refusal", "data-key": d.seq },
     h("summary", { class: "expander" },
       h("span", { class: "row" },
-        h("strong", { class: "mono" }, resource || "The store"),
+        h("strong", { class: "mono" }, revealName(resource) || "The store"),
         badge(d.code, d.late ? "danger" : "")),
       h("span", whyRefused(d)),
       h("span", { class: "muted small" },
