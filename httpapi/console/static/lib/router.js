@@ -10,6 +10,16 @@ export function href(page, params = {}) {
   return `#/${page}${query.size ? "?" : ""}${String(query).replaceAll("%2F", "/")}`;
 }
 
+/**
+ * Returns the path of the API for a key or a folder. Slashes stay, because Apache refuses escaped
+ * ones, unless the browser would then resolve "a/../b".
+ */
+export function apiPath(route, name) {
+  const escaped = encodeURIComponent(name);
+  const hasDots = name.split("/").some((part) => part === "." || part === "..");
+  return `/v1/${route}/${hasDots ? escaped : escaped.replaceAll("%2F", "/")}`;
+}
+
 export function navigate(page, params) {
   location.hash = href(page, params);
 }

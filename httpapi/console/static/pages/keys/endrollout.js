@@ -2,6 +2,7 @@
 
 import { confirmDialog, mayOpenDialog } from "../../lib/dialog.js";
 import { h } from "../../lib/dom.js";
+import { apiPath } from "../../lib/router.js";
 import { errorNotice } from "../../lib/ui.js";
 import { byline, reasonOf } from "./parts.js";
 import { showResult } from "./result.js";
@@ -33,7 +34,7 @@ export async function offerEnding(context, { rollout, change }, action) {
   const done = previous > 0 ? ENDINGS[action].done : ENDINGS.accept.done;
   let sent; // a promise, because the dialog can be closed while the request is on its way
   const send = (inDoubt) =>
-    (sent = outcomeOf(post(`/v1/${action}/${encodeURIComponent(prefix)}`, request), done, inDoubt));
+    (sent = outcomeOf(post(apiPath(action, prefix), request), done, inDoubt));
   await confirmDialog({
     title: `${verb} the rollout of ${prefix}?`,
     body: [

@@ -2,6 +2,7 @@
 
 import { h, render } from "../../lib/dom.js";
 import { poll } from "../../lib/poll.js";
+import { apiPath } from "../../lib/router.js";
 import { adviceLines } from "./advice.js";
 
 const STATES = {
@@ -20,7 +21,7 @@ export function progressView(context, { resource, revision }, ended, leave) {
   const element = h("div", { role: "status", "data-key": "progress" });
 
   async function read() {
-    const path = `/v1/rollouts/${encodeURIComponent(resource)}`;
+    const path = apiPath("rollouts", resource);
     const progress = await context.client.read(path, { write: revision });
     if (FINAL.includes(progress.state)) ended.abort();
     if (!Object.hasOwn(STATES, progress.state)) return render(element);

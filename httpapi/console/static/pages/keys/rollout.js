@@ -5,6 +5,7 @@
 
 import { h, render } from "../../lib/dom.js";
 import { count, plural, time } from "../../lib/format.js";
+import { apiPath } from "../../lib/router.js";
 import { badge } from "../../lib/ui.js";
 import { adviceLines, endButtons } from "./advice.js";
 import { hasFailed, hasFailingTrial, isAboutCanary, trialsText } from "./canaries.js";
@@ -47,7 +48,7 @@ export class Rollout {
   }
 
   async read() {
-    const path = `/v1/rollouts/${encodeURIComponent(this.#prefix)}`;
+    const path = apiPath("rollouts", this.#prefix);
     const status = await this.#context.client.read(path, { limit: MAX_CONSUMERS });
     const shown = status.rollout || status.overlapping || status.canaries ||
       status.consumers.length > 0;
