@@ -21,10 +21,10 @@ func TestNowPassesAFailedWrite(t *testing.T) {
 	} {
 		t.Run(c.line, func(t *testing.T) {
 			inShop(t, func(s *shop) {
-				s.fencekv("put app/size 2 --now"+s.asCI, "", 0, "All 3 consumers have the write")
+				s.fencekv("put app/size 2 --now"+s.asCI, "", 0, "The 3 consumers that report have the write")
 				s.fencekv("put app/password typo"+s.asCI, "", 0, "")
 				time.Sleep(time.Minute)
-				s.fencekv(c.line+" --now"+s.asCI, "", 0, "All 3 consumers have the write. .*no database")
+				s.fencekv(c.line+" --now"+s.asCI, "", 0, "The 3 consumers that report have the write. .*no database")
 				s.have(c.want, "w1", "w2", "w3")
 				s.have("password=typo", "w3")
 				s.fencekv("history app/"+s.asCI, "", 0, `size \(urgent\)`)
@@ -38,10 +38,10 @@ func TestNowForTreesInAnOutage(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.fencekv("put app/size 2 --now"+s.asCI, "", 0, "")
 		s.setBroken("w3", true)
-		s.fencekv("rollback app/ --now"+s.asCI, "", 0, "All 3 consumers have the write")
+		s.fencekv("rollback app/ --now"+s.asCI, "", 0, "The 3 consumers that report have the write")
 		s.have("size=1", "w1", "w2", "w3")
-		s.fencekv("put app/flags/a 1 --now"+s.asCI, "", 0, "All 3 consumers have the write")
-		s.fencekv("delete --prefix app/flags/ --now"+s.asCI, "", 0, "All 3 consumers have the write")
+		s.fencekv("put app/flags/a 1 --now"+s.asCI, "", 0, "The 3 consumers that report have the write")
+		s.fencekv("delete --prefix app/flags/ --now"+s.asCI, "", 0, "The 3 consumers that report have the write")
 	})
 }
 
@@ -56,6 +56,48 @@ func TestNowGivesUpAfterAMinute(t *testing.T) {
 			s.t.Errorf("it has waited for %s", took)
 		}
 		s.run("get app/name", "", 0, "^slow")
+	})
+}
+
+// If this fails, on-call takes a kill switch for delivered although an instance that is cut off still runs without it.
+func TestNowNamesSilentConsumers(t *testing.T) {
+	inService(t, func(s *service) {
+		first, _ := s.consume()
+		second, _ := s.consume()
+		time.Sleep(time.Minute)
+		first.cut()
+		time.Sleep(time.Minute)
+		const silent = `has stopped reporting, and may still run without the write: \S+ \(last report 1m\ds ago\)`
+		s.run("put app/name one --now", "", 0, `The one consumer that reports has the write. 1 consumer `+silent)
+		s.run("put app/name two --now -o json", "", 0, silent)
+
+		second.cut()
+		time.Sleep(time.Minute)
+		began := time.Now()
+		for _, line := range []string{"put app/name three", "rollback app/name", "delete app/name", "rollback app/"} {
+			s.run(line+" --now", "", wire.ExitRollout, `is stored, but no consumer has confirmed it\nNo consumer reports. 2 consumers have stopped`)
+		}
+		if took := time.Since(began); took > 5*time.Second {
+			s.t.Errorf("they have waited for %s", took)
+		}
+		s.run("put other/name one --now", "", 0, "No consumer reports that it follows")
+	})
+}
+
+// If this fails, a kill switch is confirmed although no consumer uses it, or although it is no longer in the store.
+func TestNowNamesLayersAndReplacements(t *testing.T) {
+	inServices(t, func(c *company) {
+		c.fencekv("put web/a own --now", "", 0, "The 6 consumers that report have the write")
+		c.fencekv("put shared/a one --now", "", 0, `The 4 consumers that report and use the key have the write. The layer web/ overrides it for 6 other consumers`)
+		c.fencekv("put api/a own --now", "", 0, "")
+		c.fencekv("put job/a own --now", "", 0, "")
+		c.fencekv("put shared/a two --now", "", wire.ExitRollout, `is stored, but a later layer overrides it\n.*The layers api/, job/, web/ override it for 10 consumers`)
+
+		c.fencekv("put web/b 2 --now --request-id switch", "", 0, "")
+		c.fencekv("put web/b 2 --now", "", 0, "")
+		c.fencekv("put web/b 2 --now --request-id switch", "", 0, "The 6 consumers that report have the write")
+		c.fencekv("put web/b 3 --now", "", 0, "")
+		c.fencekv("put web/b 2 --now --request-id switch", "", wire.ExitRollout, `it has been replaced\n.* has replaced the value of web/b, at revision \d+. 0 of the 6`)
 	})
 }
 
@@ -93,7 +135,7 @@ func TestNowWaitsForSlowTurns(t *testing.T) {
 					}()
 				}
 				time.Sleep(10 * time.Second)
-				s.run("put app/name new --now", "", 0, "All 3 consumers have the write")
+				s.run("put app/name new --now", "", 0, "The 3 consumers that report have the write")
 				time.Sleep(3 * turn) // until no instance is waiting for its turn
 			})
 		})

@@ -4401,6 +4401,26 @@ components:
         - $ref: '#/components/schemas/RolloutStatus'
         - $ref: '#/components/schemas/WriteProgress'
 
+    LastSeen:
+      type: object
+      description: When a consumer last wrote or renewed its report.
+      required: [name, at, agoMs]
+      properties:
+        name: {type: string}
+        at: {type: string, format: date-time}
+        agoMs: {type: integer, format: int64}
+
+    Replacement:
+      type: object
+      description: The write that has given a key another value, or has deleted it.
+      required: [key, revision, at]
+      properties:
+        key: {type: string}
+        revision: {type: integer, format: int64}
+        at: {type: string, format: date-time}
+        author: {type: string, description: Only if you may read the key.}
+        person: {$ref: '#/components/schemas/Person'}
+
     WriteProgress:
       description: Which consumers have one write.
       allOf:
@@ -4412,24 +4432,42 @@ components:
               type: string
               description: >-
                 Ask again while it is `spreading`. It is `refused` if the write's canary has failed,
-                `blocked` if those who lack it can't take it until somebody helps, and `unwatched`
-                if no consumer follows the keys.
+                `blocked` if it gets no further until somebody helps, and `unwatched` if no consumer
+                is known to follow the keys. `arrived` is only about the consumers that report.
               x-extensible-enum: [unwatched, spreading, arrived, refused, blocked]
+            reason:
+              type: string
+              description: >-
+                Why it is `blocked`. With `failed`, the consumers that lack it have failed, or their
+                canaries have. With `silent`, none reports, and some have stopped reporting. With
+                `overridden`, none uses it. With `replaced`, one of its keys has another value now.
+              x-extensible-enum: [failed, silent, overridden, replaced]
             summary: {type: string, description: "In whole sentences, for people."}
             now: {type: boolean, description: It was written with `Change-Now`.}
             deleted: {type: boolean, description: "One of its keys is now deleted, or has a TTL."}
-            consumers: {type: integer, format: int64, description: How many follow one of its keys.}
-            have: {type: integer, format: int64, description: "How many of those run it, or a later write of the same keys."}
+            consumers: {type: integer, format: int64, description: "How many report, and use one of its keys."}
+            have: {type: integer, format: int64, description: "How many of those run it, or a later write of the same values."}
             failing: {type: integer, format: int64, description: How many have it and fail their health check.}
             trying: {type: integer, format: int64, description: "How many of the others have got it, and have no result yet."}
             lacking: {type: array, items: {type: string}, description: The names of at most 10 that lack it.}
+            silent: {type: integer, format: int64, description: "How many further consumers have stopped reporting, and may run without it."}
+            lastSeen:
+              type: array
+              description: At most 5 of those, the latest first.
+              items: {$ref: '#/components/schemas/LastSeen'}
+            overridden: {type: integer, format: int64, description: For how many further consumers later layers override all its keys.}
+            overriddenBy:
+              type: array
+              description: At most 5 layers that override one of its keys, without those that you may not read.
+              items: {type: string}
+            replacedBy: {$ref: '#/components/schemas/Replacement'}
             canaries:
               type: array
               description: Those that try it, or that block it.
               items: {$ref: '#/components/schemas/Canary'}
             undo:
               type: array
-              description: If it is refused or blocked, these rollbacks together lead to the released values.
+              description: If canaries have failed, these rollbacks together lead to the released values.
               items: {$ref: '#/components/schemas/Undo'}
             advice:
               type: array

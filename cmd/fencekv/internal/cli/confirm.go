@@ -7,7 +7,6 @@ import (
 	"io"
 	"strings"
 
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 )
 
@@ -45,12 +44,6 @@ func Confirm(ctx context.Context, a *App, effect, question string) error {
 // CanAsk reports whether there is a terminal for the question of Confirm.
 func CanAsk(a *App) bool {
 	return a.ScreenOf(a.Stderr).IsTerminal() && a.ScreenOf(a.Stdin).IsTerminal()
-}
-
-// IsTyped reports whether a person has typed this command at a prompt, and watches its output.
-func IsTyped(a *App) bool {
-	isWatched := a.ScreenOf(a.Stdout).IsTerminal() && a.ScreenOf(a.Stderr).IsTerminal()
-	return isWatched && term.IsInForeground(a.Stderr) && proc.IsJobOfPrompt()
 }
 
 // readAnswer reads one line and not a byte more, because the command may need the rest of its input.

@@ -36,9 +36,8 @@ type WriteFlags struct {
 // StoredWrite is a write for whose consumers a command may wait.
 type StoredWrite struct {
 	wire.Receipt
-	Caller   *Caller
-	Name     string // its key, or a prefix with its keys
-	Urgently string // the command that makes the same write with --now; empty if it can't be repeated
+	Caller *Caller
+	Name   string // its key, or a prefix with its keys
 }
 
 // SetStored notes that the command has written a key, or keys under a prefix.

@@ -33,7 +33,7 @@ you must name the version.
 
 This is a new write with the same rules as put, so the history keeps both. It is
 refused if somebody else writes the key at the same time. Every rollback accepts
---now, and waits for consumers like put.
+--now, and then waits for consumers like put.
 
 Every rollback warns if a value was undone in a rollout, or was overwritten
 before its rollout had finished. At a terminal, you can then still stop it.

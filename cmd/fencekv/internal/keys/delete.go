@@ -23,8 +23,8 @@ func DeleteCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete KEY  |  delete --prefix PREFIX/",
 		Short: "Delete a key, or all keys under a prefix",
-		Long: `Delete a key. It treats tokens, locks and --now like put, and waits for
-consumers in the same way. The history of a deleted key is kept for a day.
+		Long: `Delete a key. It treats tokens, locks and --now like put. The history of a
+deleted key is kept for a day.
 
 With --prefix, delete says how many keys there are and asks first. A script must
 pass --yes. It takes the lock of the prefix, and deletes up to 4,000 keys in

@@ -114,14 +114,7 @@ booleans, and other words need --type string. See docs/configure/files.md.`,
 			if cmd.Flags().Changed("ttl") {
 				return putWithTTL(a, cmd, p, ifAbsent, *ttl, &f)
 			}
-			if err := putWithoutTTL(a, cmd, p, ifAbsent, curl, &f); err != nil {
-				return err
-			}
-			// The repeat is another request, and the conditions of this one no longer hold.
-			f.Stored.Urgently = a.Flags.Repeat(args, map[string][]string{
-				"now": {"true"}, "request-id": nil, "request-base": nil, "sequence": nil, "if-absent": nil, "if-revision": nil,
-			})
-			return nil
+			return putWithoutTTL(a, cmd, p, ifAbsent, curl, &f)
 		},
 	}
 	f.Define(cmd)

@@ -44,6 +44,3 @@ func signalName(s syscall.Signal) string { return s.String() }
 
 // HasLostReader returns false, because no script runs here.
 func HasLostReader(io.Writer) bool { return false }
-
-// IsJobOfPrompt returns false, because nothing tells a prompt from a script here.
-func IsJobOfPrompt() bool { return false }

@@ -69,12 +69,3 @@ func OwnTerminal(stdin any) (fd int, ok bool) {
 	fd = int(f.Fd())
 	return fd, platform.InForeground(fd)
 }
-
-// IsInForeground reports whether stdout or stderr is a terminal with this process in its foreground.
-func IsInForeground(stream any) bool {
-	if o, ok := stream.(*outlet); ok {
-		stream = o.to
-	}
-	_, ok := OwnTerminal(stream)
-	return ok
-}
