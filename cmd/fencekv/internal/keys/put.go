@@ -3,6 +3,7 @@ package keys
 import (
 	"bytes"
 	"context"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -47,21 +49,25 @@ uses the token of that lock. You can also give one with --fence-token. Without
 any, put takes the key's lock for the duration of the write. It refuses with
 --no-lock, after fencekv locks require, and if the token is empty.
 
-Programs that follow the key get the write after a canary has tried it. If you
-type the command, it shows their progress, and Ctrl-C ends only the waiting. A
-script doesn't wait. With --now, all get this write at once, and put waits for
-them. The exit code is then 9 if they make no progress for a minute.
+Programs that follow the key get the write after a canary has tried it, and put
+doesn't wait for that. With --now, all get this write at once, and put waits for
+those that report. The exit code is then 9 if they make no progress for a
+minute, if none uses the value, or if somebody has replaced it.
 ` + help.Details + `
 A file that ends in .json, .yaml or .yml is stored with the matching content
 type, unless you give --content-type. Empty input is refused, because the
 program that should have written it may have failed. For an empty value, give
 '' as the argument, or add --allow-empty.
 
-On standard input, a line that is a boolean or a number loses its line end,
-unless you give --type string or --content-type. Other text stays exact.
+A value with the content type application/json must be JSON. Comments and
+trailing commas become spaces, and other mistakes are refused.
+
+On standard input, a single line of text loses its line end, unless you give
+--type string or --content-type. Several lines and other bytes stay exact.
 
 A key keeps its type if the text fits. Over a boolean, on, off, yes and no are
-booleans, and other words need --type string. See docs/configure/files.md.`,
+booleans, and other words need --type string. So do those four with --now for a
+new key. See docs/configure/files.md.`,
 		Example: `  fencekv put app/web/rps 100
   fencekv put app/web/checkout false --now  # a kill switch
   fencekv put app/web/tag 1.10 --type string
@@ -89,25 +95,35 @@ booleans, and other words need --type string. See docs/configure/files.md.`,
 						cli.NoteCauses(a, warning)
 					}
 				}()
-				read := data
-				if data, err = cleanValue(args[0], args[1], read, cmd.Flags().Changed("content-type")); err != nil {
+			}
+			read := data
+			isExact := cmd.Flags().Changed("content-type") || document.Type(stated) == document.String
+			if args[1] == "-" && !isExact {
+				data = withoutLineEnd(data)
+			}
+			if !cmd.Flags().Changed("content-type") && contentType != "" && textfile.HasByteOrderMark(data) {
+				if data, err = textfile.Decode(sourceOf(args[1]), data); err != nil {
 					return err
 				}
-				isExact := cmd.Flags().Changed("content-type") || document.Type(stated) == document.String
-				if args[1] == "-" && !isExact {
-					data = withoutLineEnd(data)
-				}
-				if len(bytes.Trim(data, "\r\n")) == 0 { // echo prints a line end for a variable that is not set
-					if err := cli.RefuseEmptyInput(cmd, path); err != nil {
-						return err
-					}
-				}
-				if !bytes.Equal(data, read) {
-					curl = "" // the file has other bytes
-				}
+			}
+			k := document.Key{Name: args[0], Data: data, ContentType: contentType}
+			isEmpty := len(bytes.Trim(data, "\r\n")) == 0 // echo prints a line end for a variable that is not set
+			switch {
+			case isEmpty && curl != "":
+				err = cli.RefuseEmptyInput(cmd, strings.TrimPrefix(args[1], "@"))
+			case k.HasJSONType() && stated == "", strings.HasPrefix(k.Name, fsm.SchemaPrefix):
+				k.Data, err = readJSON(sourceOf(args[1]), k)
+			}
+			if err != nil {
+				return err
+			}
+			// --curl would print a value from standard input, which may be a password.
+			if args[1] != "-" && !bytes.Equal(k.Data, read) {
+				curl = "" // the file has other bytes
 			}
 			p := &typedPut{
-				value:     document.Key{Name: args[0], Data: data, ContentType: contentType},
+				value:     k,
+				isUrgent:  f.Now,
 				stated:    document.Type(stated),
 				plainOnly: cmd.Flags().Changed("ttl") || cmd.Flags().Changed("sequence"),
 			}
@@ -188,34 +204,38 @@ func warnOfEncrypted(a *cli.App, key, path string, data []byte, contentType stri
 	return file.Warning("To store it decrypted, run", file.Format, a.Flags.Repeat([]string{key, "-"}, changed))
 }
 
-// cleanValue returns what to store for the bytes of the file that arg names. Those stay as they are, unless
-// the file is known to be text: a schema, or JSON or YAML by its name, with a byte order mark.
-func cleanValue(key, arg string, data []byte, typeGiven bool) ([]byte, error) {
-	name, isFile := strings.CutPrefix(arg, "@")
-	if !isFile {
-		name = textfile.Stdin
+// sourceOf returns the name under which messages show the value argument.
+func sourceOf(arg string) string {
+	if name, isFile := strings.CutPrefix(arg, "@"); isFile {
+		return name
 	}
-	if strings.HasPrefix(key, fsm.SchemaPrefix) {
-		text, err := textfile.Decode(name, data)
-		if err != nil {
-			return nil, err
-		}
-		return textfile.JSON(name, text)
+	if arg == "-" {
+		return textfile.Stdin
 	}
-	if !typeGiven && fileTypes[strings.ToLower(filepath.Ext(name))] != "" && textfile.HasByteOrderMark(data) {
-		return textfile.Decode(name, data)
-	}
-	return data, nil
+	return "VALUE"
 }
 
-// withoutLineEnd removes what echo adds to a boolean or number, which would make it a string. Other text stays exact.
+// readJSON returns what to store for a value that is declared as JSON. Programs would get anything else as a string.
+func readJSON(source string, k document.Key) ([]byte, error) {
+	if jsontext.Value(k.InUTF8().Data).IsValid() {
+		return k.Data, nil
+	}
+	text, err := textfile.Decode(source, k.Data)
+	if err == nil {
+		text, err = textfile.JSON(source, text)
+	}
+	if err != nil && !strings.HasPrefix(k.Name, fsm.SchemaPrefix) {
+		return nil, fmt.Errorf("%w\nNothing was changed. Correct the JSON, or store it as a string with --content-type text/plain.", err)
+	}
+	return text, err
+}
+
+// withoutLineEnd removes what echo adds to a single line of text. Several lines and other bytes stay exact.
 func withoutLineEnd(data []byte) []byte {
 	line, hasEnd := bytes.CutSuffix(data, []byte("\n"))
-	if !hasEnd {
-		return data
-	}
 	line = bytes.TrimSuffix(line, []byte("\r"))
-	if fits(document.Boolean, line) || fits(document.Number, line) {
+	_, isText := textfile.DecodeValue(line)
+	if hasEnd && isText && utf8.Valid(line) && !bytes.ContainsAny(line, "\r\n") {
 		return line
 	}
 	return data

@@ -18,6 +18,7 @@ import (
 //  1. Over a boolean, a word such as off is a boolean, and any other word is refused.
 //  2. False is a boolean, unless the key is a string.
 //  3. Over a number or boolean, the newline of echo is no part of the value.
+//  4. An urgent put refuses a word such as off for a new key. That may override a boolean of a lower layer.
 //
 // A caller who may not read the key writes its text as it is, and may get a warning.
 func (p *typedPut) keepMeaning(ctx context.Context, a *cli.App, c *cli.Caller) error {
@@ -41,13 +42,18 @@ func (p *typedPut) keepMeaning(ctx context.Context, a *cli.App, c *cli.Caller) e
 		was = typeOfValue(old)
 	}
 	isString := hasRecordedType(old) && was == document.String
+	p.isHarmless = old.Type() == document.String && !isSwitch
 	switch {
 	case isPaddedNumber:
 		if was == document.Number {
 			p.value.Data = trimmed
 		}
 	case was == document.Boolean && isSwitch:
-		p.value.Data = boolean
+		p.value.Data, p.isHarmless = boolean, true
+	case isSwitch && p.isUrgent && !p.existed && !fits(document.Boolean, trimmed):
+		return fmt.Errorf("%s is a new key, so %s would be a string, which programs take for true. Nothing was changed\nTo store a string, run:\n  %s\nTo store the boolean %s, run:\n  %s",
+			term.Printable(p.value.Name), trimmed, a.Flags.Repeat([]string{p.value.Name, string(trimmed)}, p.stringFlags()),
+			boolean, a.Flags.Repeat([]string{p.value.Name, string(boolean)}, map[string][]string{"content-type": nil}))
 	case was == document.Boolean:
 		return fmt.Errorf("%s is a boolean, and programs would take this word for true. Nothing was changed\nWrite true or false. To store a string, run:\n  %s",
 			term.Printable(p.value.Name), a.Flags.Repeat([]string{p.value.Name, string(trimmed)}, p.stringFlags()))

@@ -27,11 +27,13 @@ type typedPut struct {
 	value     document.Key  // with the whole name of its key
 	stated    document.Type // by --type
 	condition client.Condition
+	isUrgent  bool
 	plainOnly bool // it has a flag that transactions lack
 
 	// These are set by prepare.
-	kind    string // to send in a transaction
-	existed bool
+	kind       string // to send in a transaction
+	existed    bool
+	isHarmless bool // no warning about its type is possible, so nothing need be read afterwards
 }
 
 // checkStated checks the value against --type. Only a string keeps the white space around it.

@@ -38,8 +38,8 @@ type typeChange struct {
 // looks afterwards, because only the store knows what its schemas and its level make of a put.
 func (p *typedPut) warnOfType(ctx context.Context, a *cli.App, c *cli.Caller, revision uint64, created bool) {
 	isSwitch := slices.Contains(switchWords, p.word())
-	isHarmless := created && p.stated == document.Unknown && (!isSwitch || p.value.Type() == document.Boolean)
-	if p.statesType() || isHarmless || strings.HasPrefix(p.value.Name, "_") {
+	isPlainlyNew := created && p.stated == document.Unknown && (!isSwitch || p.value.Type() == document.Boolean)
+	if p.statesType() || p.isHarmless || isPlainlyNew || strings.HasPrefix(p.value.Name, "_") {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, reviewTimeout)

@@ -11,6 +11,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/text/document"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
@@ -85,14 +86,17 @@ func txnBody(a *cli.App, path string) ([]byte, error) {
 	if err := json.Unmarshal(text, &body); err != nil || body == nil {
 		return nil, fmt.Errorf("%s must be a JSON object", name)
 	}
+	var ops []wire.TxnOp
+	_ = json.Unmarshal(body["ops"], &ops) // the store explains what is wrong with them
+	if err := checkDeclaredJSON(name, ops); err != nil {
+		return nil, err
+	}
 	if _, given := body["tokens"]; given {
 		return text, nil
 	}
 	if err := a.CheckEmptyToken(); err != nil {
 		return nil, err
 	}
-	var ops []wire.TxnOp
-	_ = json.Unmarshal(body["ops"], &ops) // the store explains what is wrong with them
 	for _, op := range ops {
 		if op.Op == wire.OpCheck {
 			continue // needs no token
@@ -108,4 +112,19 @@ func txnBody(a *cli.App, path string) ([]byte, error) {
 		return nil, err
 	}
 	return json.Marshal(body)
+}
+
+// checkDeclaredJSON refuses a value that has the content type of JSON, but that programs would get as a string.
+func checkDeclaredJSON(name string, ops []wire.TxnOp) error {
+	for _, op := range ops {
+		data, err := op.Bytes()
+		k := document.Key{Data: data, ContentType: op.ContentType}.InUTF8()
+		if err != nil || !k.HasJSONType() {
+			continue
+		}
+		if why := textfile.WhyNotJSON(k.Data); why != "" {
+			return fmt.Errorf("%s: the value of %s is not JSON: %s\nNothing was changed. Correct the value, or give it another contentType.", name, term.Printable(op.Key), why)
+		}
+	}
+	return nil
 }
