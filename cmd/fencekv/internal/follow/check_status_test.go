@@ -58,8 +58,11 @@ func TestChecksFollowTheStatus(t *testing.T) {
 // If this fails, a check that means what it says does something else.
 func TestDeliberateScriptsStay(t *testing.T) {
 	for _, script := range []string{
-		"curl -f 'host:8080/?a=1&b=2'",
-		`curl -f host:8080/?a=1\&b=2`,
+		"./probe 'host:8080/?a=1&b=2'",
+		`./probe host:8080/?a=1\&b=2`,
+		"command -v curl >/dev/null && test -x /usr/bin/curl -a -f ready",
+		`ssh host "true && curl localhost"`,
+		"docker exec web \\\n  /usr/bin/curl localhost",
 		"./probe&&./other",
 		"ls conf/?.cfg&&./other",
 		"./daemon & ./probe 2>&1",

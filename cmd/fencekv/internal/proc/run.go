@@ -3,7 +3,6 @@ package proc
 import (
 	"context"
 	"errors"
-	"os"
 	"os/exec"
 )
 
@@ -27,10 +26,6 @@ func Shell(script string, args ...string) Command {
 func Run(ctx context.Context, c Command) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
-	}
-	if c.isCheck {
-		c = wrapCurl(c)
-		defer os.RemoveAll(c.Scratch) // does nothing for ""
 	}
 	w, err := Start(c)
 	if err != nil {

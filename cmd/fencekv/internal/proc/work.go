@@ -32,8 +32,6 @@ type Command struct {
 	// Scratch is a directory that the caller removes at its end, or empty. If fencekv is killed, the keeper
 	// removes it after the work.
 	Scratch string
-
-	isCheck bool // see Check
 }
 
 // Lease is the part of a client.Lease that the supervisor needs.
