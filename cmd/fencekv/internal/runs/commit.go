@@ -5,31 +5,23 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/internal/state/jobs"
-	"github.com/fencekv/fencekv/internal/text/lazy"
 )
 
 // AdvisedNumber is the command that prints the number of a commit. It needs no history.
 const AdvisedNumber = "git log -1 --format=%ct"
 
-// Commit is what the clone in the working directory knows about a run. It is zero if the run belongs to no commit.
+// Commit is the commit for which the number of a run stands. That is known only if the number is the time of HEAD, or
+// the count of commits in a shallow clone. For any other number it is zero, so that commits may share the number.
 type Commit struct {
 	ID string
 
-	number  uint64 // of the run
-	time    time.Time
-	shallow []string // ID and its ancestors in a shallow clone; empty in a complete one
+	shallowCount uint64 // the number, if it is that count
 }
-
-// beginsWithDate matches numbers such as 20260701, 202627 and 260701. Those name the runs of a scheduled job, whose
-// machines may have different commits.
-var beginsWithDate = lazy.Regexp(`^(20[2-9]\d{3}|[2-9]\d(0[1-9]|1[0-2])[0-3]\d)`)
 
 // FindCommit returns the commit of the run with that number. Call it before proc.ReapOrphans.
 func FindCommit(ctx context.Context, a *cli.App, number uint64) Commit {
@@ -39,60 +31,30 @@ func FindCommit(ctx context.Context, a *cli.App, number uint64) Commit {
 		output, _ := cmd.Output() // empty without Git, and outside a clone
 		return strings.TrimSpace(string(output))
 	}
-	commit := Commit{number: number}
-	var seconds int64
-	if _, err := fmt.Sscan(git("rev-list", "-1", "--timestamp", "HEAD", "--"), &seconds, &commit.ID); err != nil {
-		return Commit{}
-	}
-	commit.time = time.Unix(seconds, 0)
+	given := fmt.Sprint(number)
+	seconds, id, isClone := strings.Cut(git("rev-list", "-1", "--timestamp", "HEAD", "--"), " ")
 	switch {
-	case commit.isNumberedByTime():
-	case beginsWithDate().MatchString(fmt.Sprint(number)):
-		return Commit{}
-	case git("rev-parse", "--is-shallow-repository") == "true":
-		commit.shallow = strings.Fields(git("rev-list", "HEAD", "--"))
+	case !isClone:
+	case seconds == given:
+		return Commit{ID: id}
+	case git("rev-parse", "--is-shallow-repository") == "true" && git("rev-list", "--count", "HEAD", "--") == given:
+		return Commit{ID: id, shallowCount: number}
 	}
-	return commit
+	return Commit{}
 }
 
-func (c Commit) isNumberedByTime() bool { return int64(c.number) == c.time.Unix() }
-
-// CheckShallow refuses a number that comes from counting the commits of a shallow clone. That count stops at the
-// clone's depth. Once the record of lock has a commit, package jobs notices a number that doesn't rise.
+// CheckShallow refuses the count of a shallow clone if the newest run of lock has that number without a commit. The
+// count stops at the clone's depth, so that run may be of any commit. Package jobs compares those that are recorded.
 func (c Commit) CheckShallow(ctx context.Context, kv *client.Client, lock string) error {
-	if len(c.shallow) == 0 {
+	if c.shallowCount == 0 {
 		return nil
 	}
-	var newest jobs.Run
-	value, _, readErr := jobs.Read(ctx, store{client: kv}, lock)
-	if record, err := jobs.Parse(value); err == nil {
-		newest = record.Newest
-	}
-	if newest.Commit != "" && c.continues(newest) {
-		return nil
-	}
-	if c.number == uint64(len(c.shallow)) {
-		if readErr != nil {
-			return readErr
-		}
-		return fmt.Errorf("run %d is the count of commits in this shallow clone, so it won't rise with the next commit\n"+
-			"Pass the commit's time instead: --run \"$(%s)\"\n"+
-			"If the number is equal only by chance, add --force-run once", c.number, AdvisedNumber)
-	}
-	// A count with a constant added looks like any other number. But no run is older than its commit.
-	if c.number == newest.Number && c.time.After(newest.StartedAt) {
-		return fmt.Errorf("run %d had started before commit %.12s was made\n%s", c.number, c.ID, c.adviceOnRepeat())
+	value, _, _ := jobs.Read(ctx, store{client: kv}, lock) // the start of the run reads again, and reports a failure
+	record, err := jobs.Parse(value)
+	if err == nil && record.Newest.Number == c.shallowCount && record.Newest.Commit == "" {
+		return fmt.Errorf("run %d has started before, for an unknown commit\n%s", c.shallowCount, c.adviceOnRepeat())
 	}
 	return nil
-}
-
-// continues reports whether the run repeats the number of newest, or has a higher one and no older commit. So a counter
-// of CI can pass the depth on its way up. A higher number alone isn't enough, because merges raise the count for a while.
-func (c Commit) continues(newest jobs.Run) bool {
-	if c.number <= newest.Number {
-		return c.number == newest.Number
-	}
-	return slices.Contains(c.shallow, newest.Commit) || c.time.After(newest.StartedAt)
 }
 
 // Explain adds advice to an error which says that another commit has the number. It returns other errors as they are.
@@ -104,9 +66,10 @@ func (c Commit) Explain(err error) error {
 }
 
 func (c Commit) adviceOnRepeat() string {
-	if c.isNumberedByTime() {
+	if c.shallowCount == 0 {
 		return "Both commits were made in the same second. If this one is newer, push another commit, or add --force-run once"
 	}
-	return "Each commit needs its own number, such as its time: --run \"$(" + AdvisedNumber + ")\"\n" +
-		"If the number doesn't stand for a commit, start fencekv outside the clone"
+	return "That number is the count of commits in this shallow clone, which doesn't rise with the next commit\n" +
+		"Pass the commit's time instead: --run \"$(" + AdvisedNumber + ")\"\n" +
+		"If the number is equal only by chance, add --force-run once"
 }
