@@ -150,6 +150,7 @@ func (c *execConfig) complete(cmd *cobra.Command) error {
 	if err := c.completeReadiness(cmd); err != nil {
 		return err
 	}
+	c.UseOnly(c.isChosen)
 	return c.ConsumerFlags.Complete()
 }
 

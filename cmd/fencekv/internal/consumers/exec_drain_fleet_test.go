@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -39,6 +40,8 @@ const (
 type balancedFleet struct {
 	*testing.T
 	store     *bubble.Cluster
+	client    *client.Client
+	locks     int64 // that the principal of all instances may hold; 0 without access control
 	instances []*balancedInstance
 	startTime time.Duration // until a program listens
 	check     follow.Check
@@ -54,6 +57,7 @@ type balancedInstance struct {
 	proc.Host
 	fleet   *balancedFleet
 	cache   string
+	log     syncBuffer
 	exec    *executor
 	signals chan proc.Signal
 	running sync.WaitGroup
@@ -79,7 +83,8 @@ func withSlowFleet(t *testing.T, size int, test func(*balancedFleet)) {
 func runFleet(t *testing.T, f *balancedFleet, size, parallel int, test func(*balancedFleet)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f.T, f.store = t, bubble.Start(t, 1, func(o *server.Options) { o.Node.RTT = 30 * time.Millisecond })
+		f.T = t
+		f.startStore()
 		f.put("old")
 		for n := range size {
 			i := &balancedInstance{fleet: f, cache: filepath.Join(t.TempDir(), "cache")}
@@ -93,15 +98,38 @@ func runFleet(t *testing.T, f *balancedFleet, size, parallel int, test func(*bal
 	})
 }
 
+func (f *balancedFleet) startStore() {
+	admin := wire.NewSecret()
+	f.store = bubble.Start(f.T, 1, func(o *server.Options) {
+		o.Node.RTT = 30 * time.Millisecond
+		if f.locks > 0 {
+			o.AdminSecret = func() (wire.Secret, error) { return admin, nil }
+		}
+	})
+	f.client = f.store.Client()
+	if f.locks == 0 {
+		return
+	}
+	f.client = f.store.Connect(client.Config{AuthToken: admin.Text, PlainHTTP: true})
+	me, err := f.client.Whoami(f.Context())
+	if err == nil {
+		me.Limits.Locks = f.locks
+		_, err = f.client.ChangeAccess(f.Context(), wire.AccessChange{Principals: []wire.Principal{me.Principal}})
+	}
+	if err != nil {
+		f.Fatal(err)
+	}
+}
+
 func (f *balancedFleet) put(mode string, options ...client.WriteOption) {
-	if _, err := f.store.Client().Put(f.Context(), "app/mode", []byte(mode), options...); err != nil {
+	if _, err := f.client.Put(f.Context(), "app/mode", []byte(mode), options...); err != nil {
 		f.Fatal(err)
 	}
 }
 
 // accept gives the writes so far to all instances, so that only their turns decide.
 func (f *balancedFleet) accept() {
-	if _, err := f.store.Client().Put(f.Context(), "rollouts/app/"+wire.AcceptedSuffix, []byte(wire.FormatNumber(wire.MaxNumber))); err != nil {
+	if _, err := f.client.Put(f.Context(), "rollouts/app/"+wire.AcceptedSuffix, []byte(wire.FormatNumber(wire.MaxNumber))); err != nil {
 		f.Fatal(err)
 	}
 }
@@ -207,8 +235,8 @@ func (i *balancedInstance) start(parallel, lock int) {
 	if err := errors.Join(cmd.ParseFlags(flags), cfg.Complete()); err != nil {
 		i.fleet.Fatal(err)
 	}
-	c := i.fleet.store.Client()
-	app := &cli.App{Host: i, Stderr: i.fleet.Output(), Random: func(int) int { return lock }}
+	c := i.fleet.client
+	app := &cli.App{Host: i, Stderr: io.MultiWriter(i.fleet.Output(), &i.log), Random: func(int) int { return lock }}
 	i.exec, i.signals = &executor{app: app, cfg: cfg, path: "web", secrets: masking.New(c)}, make(chan proc.Signal, 2)
 	i.running.Go(func() {
 		if _, err := i.exec.rollOut(i.fleet.Context(), &cli.Caller{Client: c}); err != nil {
@@ -303,4 +331,22 @@ func (p *fakeProgram) Signal(s proc.Signal) {
 	if s.Number == syscall.SIGTERM {
 		time.AfterFunc(2*startTime, p.exit)
 	}
+}
+
+// syncBuffer collects a log.
+type syncBuffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (b *syncBuffer) Write(line []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(line)
+}
+
+func (b *syncBuffer) count(text string) int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return strings.Count(b.text.String(), text)
 }

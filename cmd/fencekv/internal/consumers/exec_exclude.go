@@ -42,3 +42,8 @@ func (c *execConfig) namesOf(key string) (names []string) {
 	}
 	return names
 }
+
+// isChosen reports whether --keys and --exclude let the command have a key.
+func (c *execConfig) isChosen(key string) bool {
+	return slices.ContainsFunc(c.Prefix, func(prefix string) bool { return len(c.chosen([]string{key}, prefix)) > 0 })
+}

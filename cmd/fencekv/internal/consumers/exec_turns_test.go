@@ -1,6 +1,7 @@
 package consumers
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -101,5 +102,74 @@ func TestCanarySkipsQueue(t *testing.T) {
 			f.Error("after three turns, no canary has the write")
 		}
 		f.expectNoLoss()
+	})
+}
+
+// If this fails, instances whose principal may hold only one lock never get a change, or restart together.
+func TestTurnsWithOneLock(t *testing.T) {
+	const size = 3
+	for name, story := range map[string]func(*balancedFleet){
+		"a good change": func(f *balancedFleet) {
+			f.put("new")
+			f.expectSmooth("new", size)
+		},
+		"a bad change stops at its canary, and a correction passes": func(f *balancedFleet) {
+			f.put("crash")
+			f.pass(2 * oneTurn)
+			f.put("new")
+			f.expectSmooth("new", size+2)
+		},
+		"each instance takes bad released values back, and gets their correction": func(f *balancedFleet) {
+			f.release("crash")
+			f.pass(4 * oneTurn)
+			f.expectCrashes(size)
+			f.put("new")
+			f.expectSmooth("new", 3*size)
+		},
+		"accepted values pass a canary that is a broken machine": func(f *balancedFleet) {
+			f.beginDrain("new").broken.Store(true)
+			f.pass(2 * oneTurn)
+			f.accept()
+			f.pass(3 * oneTurn)
+			if got := f.countWith("new"); got != size-1 {
+				f.Errorf("%d instances have the write, want all but the broken one", got)
+			}
+		},
+		"an urgent write passes a broken machine": func(f *balancedFleet) {
+			f.release("new")
+			f.await(func(i *balancedInstance) bool { return !i.isUsed }).broken.Store(true)
+			f.pass(2 * oneTurn)
+			f.release("newer")
+			f.pass(4 * oneTurn)
+			if got := f.countWith("newer"); got != size-1 {
+				f.Errorf("%d instances have the write, want all but the broken one", got)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runFleet(t, &balancedFleet{startTime: startTime, check: "check", locks: 1}, size, 1, story)
+		})
+	}
+}
+
+// If this fails, nobody learns from its log why a command lacks a value that the store has.
+func TestHeldKeysAreLogged(t *testing.T) {
+	withFleet(t, 2, 1, func(f *balancedFleet) {
+		expect := func(i *balancedInstance, want int) {
+			f.Helper()
+			if got := i.log.count("the change of app/mode is held back"); got != want {
+				f.Errorf("the key was logged %d times, want %d", got, want)
+			}
+		}
+		canary := f.beginDrain("crash")
+		other := f.instances[1-slices.Index(f.instances, canary)]
+		f.pass(2 * oneTurn)
+		expect(canary, 0)
+		expect(other, 1)
+
+		other.stop()
+		other.start(1, 0)
+		f.pass(oneTurn)
+		expect(other, 2)
 	})
 }

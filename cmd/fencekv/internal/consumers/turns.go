@@ -28,6 +28,9 @@ import (
 // queues than the rest, so they wait for one turn and not for the whole fleet. An instance that fails gives its turn
 // back, and stays at the head of its queue. So it stops those that would get the same values, and nobody else.
 //
+// If its principal may hold no second lock, an instance skips the queue, and stops nobody when it fails. It must not
+// keep its turn instead, because the canary of a correction needs that lock.
+//
 // Wait for a turn in a select statement:
 //
 //	t.request(newest)
@@ -159,6 +162,13 @@ func (t *turns) wait(ctx context.Context, queue string, next *turn) bool {
 			cli.Notef(t.app, "fencekv: new values wait for their turn, which %s has (lock %s)\n", held.Holder, lock)
 			options.Wait = client.MaxWait
 			continue
+		case queue != "" && isAtLockLimit(err):
+			cli.Notef(t.app, "fencekv: new values skip the queue for their turn, because that needs a second lock: %v\n", err)
+			if next.head != nil {
+				t.awaitRelease(next.head)
+			}
+			next.head, queue = nil, ""
+			continue
 		case !others:
 			cli.Notef(t.app, "fencekv: new values wait, because the lock %s can't be taken: %v\n", lock, err)
 			t.release(next.head) // others may not have this problem
@@ -168,6 +178,12 @@ func (t *turns) wait(ctx context.Context, queue string, next *turn) bool {
 			return false
 		}
 	}
+}
+
+// isAtLockLimit reports whether err says that the principal holds as many locks as it may.
+func isAtLockLimit(err error) bool {
+	refusal, ok := errors.AsType[*client.Problem](err)
+	return ok && refusal.Limit == "principalLocks"
 }
 
 // advance gets what next still lacks. With an error, it returns the lock at which it has stopped.

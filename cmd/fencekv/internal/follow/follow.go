@@ -34,6 +34,7 @@ type ConsumerFlags struct {
 	health      healthFlags
 
 	reporter *client.Reporter // from NewReporter; nil if the consumer doesn't report
+	held     heldKeys
 
 	// EmptyLayers, unless it is nil, gets the versions that Follow leaves out because a prefix has no keys.
 	EmptyLayers chan *EmptyLayer
@@ -131,8 +132,11 @@ func (f *ConsumerFlags) startOrTryChange(ctx context.Context, c *cli.Caller, t, 
 func (f *ConsumerFlags) read(ctx context.Context, a *cli.App, c *cli.Caller) (t, saved *client.Tree, err error) {
 	f.warnOfFlawedCache(a)
 	counted, done := trees.ShowKeysRead(ctx, a, "reading "+f.Prefix.String())
-	t, err = f.Read(counted, c)
+	t, stored, err := f.readThroughGate(counted, c)
 	done()
+	if err == nil {
+		f.noteHeld(a, stored, t)
+	}
 	if err == nil && f.Cache != "" {
 		saved, _, _ = f.readCache(a) // the store's keys are enough to start
 	}
@@ -186,7 +190,7 @@ func (f *ConsumerFlags) Follow(ctx context.Context, a *cli.App, c *cli.Caller, s
 		defer close(versions)
 		var since time.Time // of the last contact; zero while there is contact
 		last := start
-		for t, err := range f.follow(ctx, c, start) {
+		for t, err := range f.follow(ctx, a, c, start) {
 			if ctx.Err() != nil {
 				return
 			}

@@ -33,7 +33,7 @@ func withLeased(read *client.Tree, followed ...*client.Tree) *client.Tree {
 // until that is clear.
 func (f *ConsumerFlags) resume(ctx context.Context, a *cli.App, c *cli.Caller, saved *client.Tree) (*client.Tree, error) {
 	noted := false
-	for t, err := range f.follow(ctx, c, saved) {
+	for t, err := range f.follow(ctx, a, c, saved) {
 		if _, replaced := errors.AsType[*client.ReplacedError](err); replaced {
 			continue
 		}

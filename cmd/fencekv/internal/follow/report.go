@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"iter"
 	"slices"
+	"sync/atomic"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
@@ -29,7 +30,16 @@ func (f *ConsumerFlags) NewReporter(a *cli.App, c *cli.Caller, program string) *
 
 // Read returns the keys that the consumer may use now.
 func (f *ConsumerFlags) Read(ctx context.Context, c *cli.Caller) (*client.Tree, error) {
-	return c.NewGate(f.Prefix, f.reporter).WithCanaries().Read(ctx, func(ctx context.Context) (*client.Tree, error) { return f.Prefix.Read(ctx, c.Client) })
+	usable, _, err := f.readThroughGate(ctx, c)
+	return usable, err
+}
+
+func (f *ConsumerFlags) readThroughGate(ctx context.Context, c *cli.Caller) (usable, stored *client.Tree, err error) {
+	usable, err = c.NewGate(f.Prefix, f.reporter).WithCanaries().Read(ctx, func(ctx context.Context) (_ *client.Tree, err error) {
+		stored, err = f.Prefix.Read(ctx, c.Client)
+		return stored, err
+	})
+	return usable, stored, err
 }
 
 // ReadAfterRefusal is for a consumer that has reported the refusal of its first keys. It returns them together with the
@@ -46,10 +56,26 @@ func (f *ConsumerFlags) ReadAfterRefusal(ctx context.Context, c *cli.Caller, ref
 }
 
 // follow is Layers.follow with only the changes to which the consumer is admitted.
-func (f *ConsumerFlags) follow(ctx context.Context, c *cli.Caller, last *client.Tree) iter.Seq2[*client.Tree, error] {
-	return c.NewGate(f.Prefix, f.reporter).WithCanaries().Follow(ctx, func(ctx context.Context) iter.Seq2[*client.Tree, error] {
-		return f.Prefix.follow(ctx, c.Client, last)
+func (f *ConsumerFlags) follow(ctx context.Context, a *cli.App, c *cli.Caller, last *client.Tree) iter.Seq2[*client.Tree, error] {
+	var stored atomic.Pointer[client.Tree] // the gate follows the store in another goroutine
+	admitted := c.NewGate(f.Prefix, f.reporter).WithCanaries().Follow(ctx, func(ctx context.Context) iter.Seq2[*client.Tree, error] {
+		return withEachTree(f.Prefix.follow(ctx, c.Client, last), stored.Store)
 	})
+	return withEachTree(admitted, func(t *client.Tree) { f.noteHeld(a, stored.Load(), t) })
+}
+
+// withEachTree calls see before it yields a tree.
+func withEachTree(trees iter.Seq2[*client.Tree, error], see func(*client.Tree)) iter.Seq2[*client.Tree, error] {
+	return func(yield func(*client.Tree, error) bool) {
+		for t, err := range trees {
+			if err == nil {
+				see(t)
+			}
+			if !yield(t, err) {
+				return
+			}
+		}
+	}
 }
 
 // InstanceCount counts the reports of the consumers with the same last prefix. Others don't take turns with this one.
