@@ -44,6 +44,13 @@ func TestHelpFits(t *testing.T) {
 	}
 }
 
+// If this fails, people can't tell how long apply waits for its lock.
+func TestHelpGivesWaitOneDefault(t *testing.T) {
+	if shown, _ := typeLine(t, "fencekv apply --help"); strings.Contains(strings.Join(strings.Fields(shown), " "), "20s (default") {
+		t.Errorf("--wait has two defaults:\n%s", shown)
+	}
+}
+
 // If this fails, people must scroll past special cases to find an example, or find those cases nowhere.
 func TestHelpLeavesOutDetails(t *testing.T) {
 	root, dir := rootCommand(&cli.App{}), t.TempDir()

@@ -71,6 +71,7 @@ excluded keys, and docs/develop/lock.md for --run.`,
 	cmd.Flags().StringVar(&f.Reason, "reason", "", "`text` kept in the history")
 	cli.DefineWait(cmd, &f.Wait)
 	cmd.Flag("wait").Usage = "how long to wait for the lock; by default, until other rollouts end, or else 20s"
+	cmd.Flag("wait").DefValue = "0s" // so that the help adds no second default
 	cli.DefineNoLock(cmd)
 	groupApplyFlags(cmd)
 	return cmd
