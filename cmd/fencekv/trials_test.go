@@ -167,11 +167,13 @@ func TestRolloutAtAnOldLevel(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCompany(t, 3, bubble.AmongPeersOf(level))
 				c.fencekv("put app/a old", "", 0, "")
-				for range 3 {
-					c.pod("app/")
+				for _, name := range []string{"w1", "w2", "w3"} {
+					c.start(name, "app/")
 				}
-				c.launch("apply - app/ --rollout", "a: crash").ends(wire.ExitRollout, "(?s)stage 1 of 3.*the old values are back")
-				c.launch("apply - app/ --rollout", "a: new").ends(0, "rolled out: 3 of 3")
+				const line = "apply - app/ --rollout --bake 15s"
+				c.launch(line, "a: crash").ends(wire.ExitRollout, "the old values are back")
+				c.victimsAre("w1")
+				c.launch(line, "a: new").ends(0, "rolled out: 3 of 3")
 			})
 		})
 	}
