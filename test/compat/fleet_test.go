@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -102,25 +101,12 @@ type rollout struct {
 
 // startRollout returns when one exec tries the value, and the other waits for its turn.
 func (f *fleet) startRollout(binary, value string) *rollout {
-	r := &rollout{fleet: f, value: value, pipeline: f.startApply(binary, value)}
-	r.checkUnderWay()
-	return r
-}
-
-func (f *fleet) startApply(binary, value string) *local.Process {
 	f.write("web.yaml", "release: "+value)
 	f.write("web.target.yaml", "fencekvTarget: 2\nprefix: web/\nsource: web.yaml\nprune: false\nstages: []\nbake: 0s\nrepeat-trial: false\n")
-	return f.start("apply-"+value, binary, "apply", "web.target.yaml", "--rollout-timeout", "1h", "--min-consumers", "4")
-}
-
-// checkNeedsUpgrade is for a leader of the last release, which would not steer a rollout of this build.
-func (f *fleet) checkNeedsUpgrade() {
-	p := f.startApply(thisBuild(), "early")
-	harness.Await(f.t, "the refusal of the rollout", func() bool { return !p.Runs() })
-	if s := f.status(); p.State().Success() || s.Rollout != nil || !strings.Contains(p.LogEnd(), "Upgrade the nodes first") {
-		f.t.Fatalf("apply: %s, and the rollout is %+v", p.State(), s.Rollout)
-	}
-	f.awaitHealthy("1")
+	r := &rollout{fleet: f, value: value}
+	r.pipeline = f.start("apply-"+value, binary, "apply", "web.target.yaml", "--rollout-timeout", "1h", "--min-consumers", "4")
+	r.checkUnderWay()
+	return r
 }
 
 // checkUnderWay fails the test if the pipeline has ended, or a consumer no longer reports.

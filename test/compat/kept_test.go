@@ -64,6 +64,10 @@ var keptKinds = []keptKind{
 	{"ttl", "0.3.0", writeTTLKeys, useTTLKeys},
 	{"runs", "0.11.0", writeApplyRuns, useApplyRuns},
 	{"unattended", "0.11.0", writeUnattended, useUnattended},
+	{"bakes", "0.13.0", writeBake, useUnattended},
+	{"canaries", "0.13.0", writeCanaries, useCanaries},
+	{"commits", "0.13.0", writeCommits, useCommits},
+	{"imports", "0.13.0", writeImport, useImport},
 }
 
 func (k keptKind) archive(r Release) string { return r.file("kept-" + k.name + ".tar.zst") }

@@ -53,6 +53,25 @@ func useTrees(d *desk) {
 	continuePipeline()
 }
 
+// writeImport leaves an import, and a key whose bad value was rolled back. Only their history says what they were.
+func writeImport(d *desk) {
+	d.start()
+	d.write("prod.yaml", "rps: 100\nworkers: 8\n")
+	d.fencekv("import", "prod.yaml", "prod/")
+	d.fencekv("put", "flags/sale", "good")
+	d.fencekv("put", "flags/sale", "bad")
+	d.fencekv("rollback", "flags/sale")
+}
+
+func useImport(d *desk) {
+	d.start()
+	d.write("prod.yaml", "rps: 200\nworkers: 8\n")
+	d.fencekv("apply", "prod.yaml", "prod/") // the import is no hotfix
+	d.same("the applied value", d.fencekv("get", "prod/rps"), "200\n")
+	d.refused("rollback", d.binary, "rollback", "flags/sale")
+	d.same("the value after a second rollback", d.fencekv("get", "flags/sale"), "good\n")
+}
+
 // writeTTLKeys leaves keys that expire. At level 2 each of them has a lock, and later none has.
 func writeTTLKeys(d *desk) {
 	d.start()
@@ -97,6 +116,17 @@ func useApplyRuns(d *desk) {
 
 // writeUnattended leaves a rollout whose job has died in the first stage, and which the leader may continue.
 func writeUnattended(d *desk) {
+	abandonToLeader(d, "the first stage", func() bool { return d.read("a") != d.read("b") })
+}
+
+// writeBake is like writeUnattended, but the leader has stored when the stage's bake began.
+func writeBake(d *desk) {
+	abandonToLeader(d, "the bake", func() bool {
+		return strings.Contains(string(d.node.Get(d.t, rollouts.RecordKey("prod/")).Body), `"bake":`)
+	})
+}
+
+func abandonToLeader(d *desk, moment string, hasCome func() bool) {
 	d.start()
 	d.fencekv("put", "prod/release", "1")
 	d.write("release.tmpl", `{{key "release"}}`)
@@ -105,7 +135,7 @@ func writeUnattended(d *desk) {
 	defer d.renderRelease("b", 2).Kill()
 	pipeline := d.background("apply", "apply", "prod.yaml", "prod/", "--rollout", "--unattended", "--stages", "1", "--bake", "1h")
 	defer pipeline.Kill()
-	harness.Await(d.t, "the first stage", func() bool { return d.read("a") != d.read("b") })
+	harness.Await(d.t, moment, hasCome)
 }
 
 func useUnattended(d *desk) {
@@ -128,7 +158,7 @@ func useUnattended(d *desk) {
 func TestUnattendedOfLastRelease(t *testing.T) {
 	d := newDesk(t, Last().Binary(t))
 	d.release = Last()
-	writeUnattended(d)
+	writeBake(d)
 	d.node.Stop()
 	d.binary = thisBuild()
 	useUnattended(d)

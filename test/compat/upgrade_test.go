@@ -31,8 +31,8 @@ func TestUpgrade(t *testing.T) {
 	u.load.addLeaseKeys()
 	fleet := u.startFleet()
 	checkRegistered := fleet.register(u.old)
-	fleet.checkNeedsUpgrade()
-	rollout := fleet.startRollout(u.old, "2")
+	fleet.startRollout(thisBuild(), "2").finish() // an old leader steers it
+	rollout := fleet.startRollout(u.old, "3")
 	checkAll := func() {
 		u.load.check(u.Nodes)
 		rollout.checkUnderWay()
@@ -69,7 +69,7 @@ func TestUpgrade(t *testing.T) {
 	checkAll()
 
 	rollout.finish()
-	fleet.startRollout(thisBuild(), "3").finish()
+	fleet.startRollout(thisBuild(), "4").finish()
 	u.load.check(u.Nodes)
 	u.load.stop()
 }
