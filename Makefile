@@ -51,6 +51,8 @@ PLAIN_TEST = $(WITH_BINARY) $(GO) test -timeout 20m $(TEST_FLAGS)
 RACE_TEST = CGO_ENABLED=1 FENCEKV_TEST_PROCESSES=1 $(GO) test -timeout 60m $(TEST_FLAGS) -race
 GO_TEST = $(if $(RACE),$(RACE_TEST),$(PLAIN_TEST))
 
+include test/short.mk
+
 # The slowest packages start first.
 SLOWEST := ./cmd/fencekv ./cluster ./fsm ./httpapi/server ./httpapi
 SYSTEM := ./test/system ./test/durability ./test/fault ./test/clients ./test/clients/contract ./test/clients/contract/network
@@ -72,7 +74,7 @@ test-long: CHOSEN = $(filter-out $(QUICK) $(EXCEPT),$(PACKAGES))
 test-all: CHOSEN = $(PACKAGES)
 
 test: ## the quick tests, and five experiments on three real nodes; COUNT=1 ignores cached results; RACE=1 adds the race detector, which needs a C compiler
-test-long: ## simulated clusters, the command line, the data of releases, examples and the rules for the source, but not the packages in EXCEPT
+test-long: ## simulated clusters, the command line, the data of releases, examples and the rules for the source, but not the packages in EXCEPT; SHORT=1 has fewer seeds and no large loads
 test-all: ## both, which is all that needs only Go
 test test-long test-all: $(BUILT)
 ifdef RACE
@@ -83,14 +85,14 @@ endif
 
 # Scripts often wait for timers, so more of them run at once than there are cores.
 test/uncached:
-	@$(PLAIN_TEST) -count=1 -parallel $$((2 * $$(getconf _NPROCESSORS_ONLN))) $(filter $(UNCACHED),$(CHOSEN))
+	@$(PLAIN_TEST) -count=1 -parallel $$((2 * $$(getconf _NPROCESSORS_ONLN))) $(WITHOUT_LONGEST) $(filter $(UNCACHED),$(CHOSEN))
 
 test/cached:
-	@$(PLAIN_TEST) $(filter-out $(UNCACHED),$(CHOSEN))
+	@$(PLAIN_TEST) $(WITHOUT_LONGEST) $(filter-out $(UNCACHED),$(CHOSEN))
 
-check: build ## format, vet, static analysis, module file, generated files, known vulnerabilities
+check: build ## format, vet, static analysis, module file, generated files, known vulnerabilities; SHORT=1 leaves out the comparisons with other stores
 	@unformatted=$$($(QUICK_GO) run mvdan.cc/gofumpt@v0.12.0 -l .); test -z "$$unformatted" || { echo "To format these, run: go run mvdan.cc/gofumpt@v0.12.0 -w" $$unformatted; exit 1; }
-	$(QUICK_GO) run ./test/tools/lint go
+	$(QUICK_GO) run ./test/tools/lint $(if $(SHORT),go-short,go)
 	$(GO) mod tidy -diff
 	cd deploy/release && $(GO) test $(if $(COUNT),-count=$(COUNT)) .
 	$(RELEASE) -licences >/dev/null

@@ -16,14 +16,14 @@ import (
 
 // These match the tests that -short leaves out.
 const (
-	needFirstBinary   = "^TestFormat1(DirectoriesAreMigrated|MigrationIsFinishedByTheNode|ClusterIsUpgraded)$"
-	repeatLastRelease = "^Test(ReleasedTests|Examples)$"
+	needFirstBinary = "^TestFormat1(DirectoriesAreMigrated|MigrationIsFinishedByTheNode|ClusterIsUpgraded)$"
+	runLastRelease  = "^Test(ReleasedTests|Examples|Upgrade)$"
 )
 
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if leftOut := flag.Lookup("test.skip").Value; testing.Short() {
-		_ = leftOut.Set(strings.TrimSuffix(needFirstBinary+"|"+repeatLastRelease+"|"+leftOut.String(), "|")) // it takes any text
+		_ = leftOut.Set(strings.TrimSuffix(needFirstBinary+"|"+runLastRelease+"|"+leftOut.String(), "|")) // it takes any text
 	}
 	code := harness.Run(m)
 	stopPostgres()

@@ -109,15 +109,20 @@ func TestStagesOfCI(t *testing.T) {
 // If this fails, a stage has dropped out of CI, or the full run uses a short form.
 func TestQuickAndFullCI(t *testing.T) {
 	for form, want := range map[string]struct{ stages, race, short string }{
-		"":     {"packages build test test-long system races compat ui sql modules check lint chart", "", "1"},
+		"":     {"packages build test test-long system compat ui sql modules races check lint chart", "", "1"},
 		"full": {"packages build test test-long system compat ui sql modules conformance deploy proxies soak loopback matrix/bun matrix/deno check lint chart platforms planted yaml explore rollouts", "1", ""},
 	} {
 		output, _ := runCI(t, "nothing", strings.Fields(form)...)
 		if diff := cmp.Diff(want.stages, stagesThat("passed", output)); diff != "" {
 			t.Errorf("stages of .ci/run %s:\n%s", form, diff)
 		}
-		for _, call := range []string{"make test COUNT=1 RACE=" + want.race, "NAME=system RACE=" + want.race + " SHORT=" + want.short, "NAME=compat SHORT=" + want.short, "NAME=ui SHORT=" + want.short} {
-			if !strings.Contains(output, call+"\n") {
+		race, short := " RACE="+want.race, " SHORT="+want.short
+		for _, call := range []string{
+			"make test COUNT=1" + race + "\n", "make test-long COUNT=1" + race + short + " ", "make check COUNT=1" + short + "\n",
+			"NAME=system" + race + short + "\n", "NAME=compat" + short + "\n", "NAME=ui" + short + "\n",
+			"NAME=sql" + short + "\n", "NAME=lint" + short + "\n",
+		} {
+			if !strings.Contains(output, call) {
 				t.Errorf(".ci/run %s doesn't call %q:\n%s", form, call, output)
 			}
 		}
@@ -126,7 +131,7 @@ func TestQuickAndFullCI(t *testing.T) {
 
 // If this fails, a core idles while stages wait for the slower lane.
 func TestFasterLaneTakesTheRest(t *testing.T) {
-	for _, slow := range []string{"races", "modules"} {
+	for _, slow := range []string{"system", "races"} {
 		output, code := newCheckout(t).run("", "ACTING=make suite*", "ACTION=case $2 in\n"+
 			"NAME=chart) touch chart ;;\n"+
 			"NAME="+slow+") timeout 30 sh -c 'until [ -e chart ]; do sleep 0.05; done' ;;\n"+
@@ -140,7 +145,7 @@ func TestFasterLaneTakesTheRest(t *testing.T) {
 // If this fails, CI leaves a package out of make test-long, although no other stage tests it.
 func TestCITestsTheExceptions(t *testing.T) {
 	output, _ := runCI(t, "nothing", "test-long")
-	_, call, _ := strings.Cut(output, "called make test-long COUNT=1 RACE= EXCEPT=")
+	_, call, _ := strings.Cut(output, "called make test-long COUNT=1 RACE= SHORT=1 EXCEPT=")
 	excepted, _, _ := strings.Cut(call, "\n")
 	if excepted == "" {
 		t.Fatalf("CI doesn't call make test-long with exceptions:\n%s", output)
@@ -189,7 +194,7 @@ func TestResumeCI(t *testing.T) {
 		t.Errorf("the saved log of a row is %q", log)
 	}
 
-	output, code = c.run(stages+" --resume", "ACTING=*NAME=lint", "ACTION=echo M file >changes")
+	output, code = c.run(stages+" --resume", "ACTING=*NAME=lint*", "ACTION=echo M file >changes")
 	expect("its rest", output, code, 0, "packages build ui matrix/deno", "ui, see bin/ci/first/full/ui/1/log", "the source has changed")
 	output, code = c.run(stages + " --resume")
 	expect("with changed files", output, code, 2, "", "needs a clean tree")
@@ -200,7 +205,7 @@ func TestResumeCI(t *testing.T) {
 	output, code = c.run("sql --resume")
 	expect("the quick form", output, code, 0, "packages build sql")
 
-	output, code = c.run("full sql ui", "FAILING=*NAME=sql")
+	output, code = c.run("full sql ui", "FAILING=*NAME=sql*")
 	expect("a plain run", output, code, 1, "packages build ui")
 	output, code = c.run(stages + " --resume")
 	expect("after a pass and then a failure", output, code, 0, "packages build sql")

@@ -3,6 +3,8 @@ package source
 import (
 	"os/exec"
 	"path"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -17,7 +19,7 @@ func testedBy(t *testing.T, args ...string) (packages []string) {
 		t.Skip("needs make")
 	}
 	cmd := exec.Command("make", append([]string{"--dry-run", "-C", "../.."}, args...)...)
-	cmd.Env = append(cmd.Environ(), "MAKEFLAGS=", "EXCEPT=") // of the make that runs this test
+	cmd.Env = append(cmd.Environ(), "MAKEFLAGS=", "EXCEPT=", "SHORT=") // of the make that runs this test
 	commands, err := cmd.Output()
 	if err != nil {
 		t.Fatal(err)
@@ -48,6 +50,28 @@ func TestEveryPackageIsTested(t *testing.T) {
 		for _, f := range files {
 			if f.test() && !slices.Contains(all, "./"+path.Dir(f.path)) {
 				t.Errorf("with %s, neither make test-all nor the suite system runs %s", race, f.path)
+			}
+		}
+	}
+}
+
+// If this fails, a test has dropped out of the quick run of CI unseen, because it was renamed or moved.
+func TestShortFormsNameTests(t *testing.T) {
+	text := strings.ReplaceAll(contents(t, "../short.mk"), "\\\n", " ")
+	lists := regexp.MustCompile(`(?m)^ONLY_(\S+) :=(.*)`).FindAllStringSubmatch(text, -1)
+	if len(lists) == 0 {
+		t.Fatal("test/short.mk has no lists")
+	}
+	for _, list := range lists {
+		dir, words := list[1], list[2]
+		files, _ := filepath.Glob("../../" + dir + "/*_test.go") // the pattern is valid
+		var source strings.Builder
+		for _, name := range files {
+			source.WriteString(contents(t, name))
+		}
+		for word := range strings.FieldsSeq(words) {
+			if name, _, _ := strings.Cut(word, "/"); !strings.Contains(source.String(), "\nfunc Test"+name+"(") {
+				t.Errorf("test/short.mk names Test%s, which %s lacks", name, dir)
 			}
 		}
 	}

@@ -16,8 +16,17 @@ const tags = "-tags=campaign"
 // heavyModule is skipped, because CI has no time to download and compile the OpenTelemetry Collector.
 const heavyModule = "test/tools/otelcol"
 
-func checkModules(t tree) error {
-	return checkEach(t.modules(), func(module string) error {
+// comparisons are the modules that measure or question other stores, whose code they have to compile.
+var comparisons = []string{"test/bench", "test/conformance"}
+
+func checkModules(t tree) error { return t.check(t.modules()) }
+
+func checkProductModules(t tree) error {
+	return t.check(slices.DeleteFunc(t.modules(), func(module string) bool { return slices.Contains(comparisons, module) }))
+}
+
+func (t tree) check(modules []string) error {
+	return checkEach(modules, func(module string) error {
 		if module == heavyModule {
 			fmt.Printf("skipping %s: it is too heavy to compile in CI. make suite NAME=otelcol vets it\n", module)
 			return nil
