@@ -97,6 +97,14 @@ var plantedBuilds = []struct {
 		},
 	},
 	{
+		"changes what 0.13.0 has stored",
+		[]edit{
+			{"configuration/canaries/record.go", `json:"failed,`, `json:"broken,`},
+			{"internal/state/jobs/record.go", `json:"commit,`, `json:"sha,`},
+		},
+		map[string][]string{"TestKeptFiles/0.13.0/(canaries|commits)": {`for 2 consumers to have "100 debug closed"`, `"deploy/".* want a failure`}},
+	},
+	{
 		"breaks programs for Java and Python",
 		[]edit{
 			{javaSources + "LockOptions.java", "withHolder(String holder)", "withHolder(String holder, String... more)"}, // still compiles
