@@ -48,8 +48,8 @@ func withFailingCurl(line string) string {
 		isPiped := strings.HasPrefix(rest, "|") && !strings.HasPrefix(rest, "||")
 		isSaved := savesResponse().MatchString(discardsResponse().ReplaceAllString(arguments, ""))
 		mayReadFile := !isPlain || !endsAtFailure().MatchString(rest)
-		isRead := isPiped || isSaved && mayReadFile
-		if isRead || slices.Contains(strings.Fields(arguments), "--no-fail") {
+		isSavedForLater := isSaved && mayReadFile
+		if isPiped || isSavedForLater || slices.Contains(strings.Fields(arguments), "--no-fail") {
 			continue
 		}
 		for _, operation := range slices.Backward(curlOperation().FindAllStringIndex(arguments, -1)) {
