@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fencekv/fencekv/configuration/rollouts"
 	"github.com/fencekv/fencekv/test/kit/scenario"
 )
 
@@ -13,6 +14,8 @@ var rewrite = flag.Bool("rewrite", false, "write the actual output into the scen
 
 // If this fails, a status, a stage or some advice has changed. The title of the scenario says what must hold.
 func TestScenarios(t *testing.T) {
+	scenario.Suspects = rollouts.Suspects
+	t.Cleanup(func() { scenario.Suspects = nil })
 	paths, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(paths) == 0 {
 		t.Fatal("there are no scenarios", err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/configuration/rollouts"
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -50,7 +51,26 @@ func (w *world) printStatus(s *step) {
 	for _, c := range status.Consumers {
 		w.print(c.Name, c.State, "with", w.nameOf(c.Revision), w.fields(c, "Name", "State", "Revision"))
 	}
+	w.printSuspects(prefix)
 	w.printCauses(status.Causes)
+}
+
+// Suspects returns the writes that the judge suspects, by consumer. Rollouts are blamed by those, but no response
+// shows them. So only the tests of package rollouts can set it, and the step status then prints them.
+var Suspects func(s *fsm.State, prefix string) map[string][]uint64
+
+func (w *world) printSuspects(prefix string) {
+	if Suspects == nil {
+		return
+	}
+	var words []string
+	all := Suspects(w.s, prefix)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		words = append(words, name+"="+w.format(reflect.ValueOf(all[name])))
+	}
+	if words != nil {
+		w.print("judge suspects:", strings.Join(words, " "))
+	}
 }
 
 func (w *world) printCauses(causes []wire.Cause) {
