@@ -34,7 +34,7 @@ func TestHeldChangeStaysASuspect(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		f.put(sibling.own+"password", "newest")
 		f.start(sibling.own)
-		f.advisesNone(f.pipeline, sibling.own, `(?s)to-bad\n.*to-newest\n.*any of 2 changes`)
+		f.advisesNone(f.pipeline, sibling.own, `(?s)to-newest \(1 failing.*to-bad \(1 failing and 0 working`)
 	})
 }
 
@@ -44,7 +44,7 @@ func TestUnknownCauseAdvisesNoAbort(t *testing.T) {
 		f.rollOut("cfg/prod/api/", "workers: 2")()
 		f.put("cfg/defaults/timeout", "bad")
 		f.try(f.instances[3])
-		f.advisesNone(f.pipeline, "cfg/prod/api/", "(?s)is stuck.*any of 2 changes")
+		f.advisesNone(f.pipeline, "cfg/prod/api/", "(?s)is stuck.*No undo is advised")
 		f.advisesNone(f.onCall("team", "cfg/prod/api/"), "cfg/prod/api/", "(?s)is stuck.*you may not read")
 	})
 }
@@ -57,6 +57,7 @@ func TestOverriddenKeyIsNoSuspect(t *testing.T) {
 		api.reporter = f.admin.NewReporter(client.ReporterOptions{Prefixes: []string{"cfg/defaults/", api.own}, Name: api.own, Stages: true})
 		defer api.reporter.Close()
 		f.change(api.own+"timeout", "3s")
+		time.Sleep(3 * time.Minute)
 		f.rollOut("cfg/defaults/", "timeout: 2s")()
 		f.try(f.instances...)
 		api.reporter.Refused(&client.Tree{Revision: f.revisionOf("cfg/defaults/timeout")}, errors.New("the disk is full"))
@@ -68,18 +69,18 @@ func TestOverriddenKeyIsNoSuspect(t *testing.T) {
 		f.put("cfg/defaults/timeout", "4s")
 		f.put(api.own+"workers", "bad")
 		f.try(api)
-		f.heals(f.pipeline, f.advice(f.pipeline, api.own, ""), map[string]string{api.own + "workers": "1"})
+		f.heals(f.pipeline, f.offered(f.pipeline, api.own, api.own+"workers"), map[string]string{api.own + "workers": "1"})
 
 		// The undo of a change takes all its keys back.
 		f.run("apply - cfg/defaults/ --rollout=false", "{timeout: 5s, log: bad}", 0, "")
 		f.try(api)
-		f.heals(f.pipeline, f.advice(f.pipeline, api.own, ""), map[string]string{"cfg/defaults/timeout": "4s", "cfg/defaults/log": "info"})
+		f.heals(f.pipeline, f.offered(f.pipeline, api.own, "cfg/defaults/log"), map[string]string{"cfg/defaults/timeout": "4s", "cfg/defaults/log": "info"})
 
 		// Without its override, the service sees the default.
 		f.put("cfg/defaults/timeout", "bad")
 		f.run("delete "+api.own+"timeout", "", 0, "")
 		f.try(api)
-		f.advisesNone(f.pipeline, api.own, `(?s)possible cause +cfg/defaults/timeout, written .*possible cause +cfg/prod/api/timeout, deleted .*the cause is not known`)
+		f.advisesNone(f.pipeline, api.own, `(?s)possible cause +cfg/prod/api/timeout, deleted .*possible cause +cfg/defaults/timeout, written .*the cause is not known`)
 	})
 }
 

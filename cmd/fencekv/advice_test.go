@@ -127,6 +127,24 @@ func (f *layeredFleet) advice(who *pipeline, prefix, pattern string) (commands [
 	return commands
 }
 
+// offeredUndo finds the command for a listed change.
+var offeredUndo = regexp.MustCompile(`(?m)^If you find that the change of (\S+?),? .*: fencekv (.*?)(?: --addr .*)?$`)
+
+// offered returns the commands that a status without advice shows for the changes of a key, the newest first.
+func (f *layeredFleet) offered(who *pipeline, prefix, key string) (commands []string) {
+	f.t.Helper()
+	out := who.run("rollout status "+prefix, "", wire.ExitRollout, "No undo is advised")
+	if advisedUndo.MatchString(out) || strings.Contains(out, " --only ") {
+		f.t.Fatalf("a script would take a command from:\n%s", out)
+	}
+	for _, m := range offeredUndo.FindAllStringSubmatch(out, -1) {
+		if m[1] == key {
+			commands = append(commands, m[2])
+		}
+	}
+	return commands
+}
+
 func (f *layeredFleet) advisesNone(who *pipeline, prefix, pattern string) {
 	f.t.Helper()
 	if commands := f.advice(who, prefix, pattern); commands != nil {
@@ -183,21 +201,23 @@ func (f *layeredFleet) rollOut(prefix, file string) (kill func()) {
 	}
 }
 
-// If this fails, the advice for a bad default undoes the good changes of services, or brings a leaked password back.
-func TestBadDefaultIsOneCause(t *testing.T) {
+// If this fails, the command for a bad default undoes the good changes of services, or brings a leaked password back.
+func TestBadDefaultIsListedOnce(t *testing.T) {
 	inLayeredFleet(t, func(f *layeredFleet) {
-		f.change("cfg/defaults/timeout", "bad")
+		const key = "cfg/defaults/timeout"
+		f.change(key, "bad")
+		f.run("rollout status", "", wire.ExitRollout, `\n1 consumer of cfg/prod/api/ fails, and the cause is not known\nNo undo is advised`)
 		for i := range 20 { // more than the history of a report
 			f.change(fmt.Sprint(layeredServices[i%6], "later", i), "good")
 		}
 		f.change("cfg/defaults/log", "debug")
-		first := f.advice(f.pipeline, "cfg/prod/api/", `\ncause +cfg/defaults/\S+.*, written \d+\w ago by admin: to-bad\n`)
+		f.advisesNone(f.pipeline, "cfg/prod/api/", `\npossible cause +cfg/defaults/timeout, written \d+\w ago by admin: to-bad \(1 failing and 0 working with it\)\n`)
+		first := f.offered(f.pipeline, "cfg/prod/api/", key)
 		for _, prefix := range append([]string{"cfg/", "cfg/prod/", "cfg/defaults/"}, layeredServices...) {
-			if diff := cmp.Diff(first, f.advice(f.pipeline, prefix, "")); diff != "" {
-				f.t.Errorf("%s has other advice:\n%s", prefix, diff)
+			if diff := cmp.Diff(first, f.offered(f.pipeline, prefix, key)); diff != "" {
+				f.t.Errorf("%s has other commands:\n%s", prefix, diff)
 			}
 		}
-		f.run("rollout status", "", wire.ExitRollout, `\nfencekv: [^\n]*\n6 consumers fail since a change of cfg/defaults/[^\n]*\nTo undo[^\n]*\n\z`)
 		f.run("apply - cfg/prod/web/ --rollout", "workers: 1", wire.ExitRollout, regexp.QuoteMeta(first[0]))
 
 		f.change("cfg/defaults/retries", "3") // after the advice was printed
@@ -214,7 +234,7 @@ func TestAdviceKeepsToTheService(t *testing.T) {
 		f.put("cfg/prod/worker/workers", "3")
 		f.try(f.instances...)
 		oncall := f.onCall("oncall", "cfg/defaults/", "cfg/prod/")
-		f.heals(oncall, f.advice(oncall, "cfg/prod/", ""), map[string]string{"cfg/prod/api/workers": "1", "cfg/prod/api/added": ""})
+		f.heals(oncall, f.offered(oncall, "cfg/prod/", "cfg/prod/api/added"), map[string]string{"cfg/prod/api/workers": "1", "cfg/prod/api/added": ""})
 	})
 }
 
@@ -222,7 +242,7 @@ func TestAdviceKeepsToTheService(t *testing.T) {
 func TestLateAdviceSparesTheFix(t *testing.T) {
 	inLayeredFleet(t, func(f *layeredFleet) {
 		f.change("cfg/defaults/timeout", "bad")
-		advice := f.advice(f.pipeline, "cfg/prod/api/", "")
+		advice := f.offered(f.pipeline, "cfg/prod/api/", "cfg/defaults/timeout")
 		f.put("cfg/defaults/timeout", "5s")
 		f.advisesNone(f.pipeline, "cfg/prod/api/", "a later change has written the same keys")
 		f.run(advice[0], "", wire.ExitRevisionMismatch, `"cfg/defaults/timeout" was written again`)
@@ -230,42 +250,38 @@ func TestLateAdviceSparesTheFix(t *testing.T) {
 	})
 }
 
-// If this fails, the advice goes back to a value that has failed too, or past a good one that nobody had tried yet.
-func TestAdviceForSeveralWritesOfAKey(t *testing.T) {
+// If this fails, the command for an earlier write of a key is refused, or goes back past a good value.
+func TestCommandsForSeveralWritesOfAKey(t *testing.T) {
 	inLayeredFleet(t, func(f *layeredFleet) {
 		const key = "cfg/prod/api/password"
+		time.Sleep(3 * time.Minute)
 		f.put(key, "newest")
 		for _, value := range []string{"bad", "bad", "bad-too"} {
 			f.change(key, value)
 		}
-		f.heals(f.pipeline, f.advice(f.pipeline, "cfg/prod/", ""), map[string]string{key: "newest"})
-
-		f.put(key, "bad-untried")
-		f.change(key, "bad")
-		f.run(f.advice(f.pipeline, "cfg/prod/", "")[0], "", 0, "")
-		f.try(f.instances...)
-		f.heals(f.pipeline, f.advice(f.pipeline, "cfg/prod/", ""), map[string]string{key: "newest"})
+		commands := f.offered(f.pipeline, "cfg/prod/", key)
+		if len(commands) != 4 {
+			f.t.Fatalf("four writes have the commands %q", commands)
+		}
+		f.heals(f.pipeline, commands[2:3], map[string]string{key: "newest"})
 	})
 }
 
-// If this fails, the advice is a guess, or it is missing although other instances show which change is bad.
+// If this fails, the advice is a guess, or on-call gets the command for a change with which another consumer works.
 func TestAmbiguousCause(t *testing.T) {
 	inLayeredFleet(t, func(f *layeredFleet) {
-		api, web := f.instances[3], f.instances[4]
-		f.put("cfg/prod/api/workers", "2")
-		f.put("cfg/defaults/timeout", "bad")
-		f.try(api)
-		f.advisesNone(f.pipeline, "cfg/prod/api/", `(?s)to-2\n.*to-bad\n.*No undo is advised, because any of 2 changes`)
-		f.try(web)
-		f.heals(f.pipeline, f.advice(f.pipeline, "cfg/prod/api/", ""), map[string]string{"cfg/defaults/timeout": "1s"})
-
+		api := f.instances[3]
 		second := f.start(api.own)
 		f.put("cfg/prod/api/workers", "3")
 		f.try(second)
-		f.put("cfg/prod/api/password", "bad")
+		f.put("cfg/defaults/timeout", "bad")
 		f.try(api)
 		f.start(api.own) // it has never been healthy
-		f.heals(f.pipeline, f.advice(f.pipeline, "cfg/prod/api/", "2 consumers fail"), map[string]string{"cfg/prod/api/password": "rotated"})
+		f.advisesNone(f.pipeline, api.own, `(?s)to-bad \(2 failing and 0 working with it\)\n.*to-3 \(2 failing and 1 working with it\)\n.*2 consumers of`)
+		if commands := f.offered(f.pipeline, api.own, api.own+"workers"); commands != nil {
+			f.t.Errorf("a change that works has the commands %q", commands)
+		}
+		f.heals(f.pipeline, f.offered(f.pipeline, api.own, "cfg/defaults/timeout"), map[string]string{"cfg/defaults/timeout": "1s"})
 	})
 }
 
@@ -317,6 +333,7 @@ func TestAdviceNeedsAllLayers(t *testing.T) {
 // If this fails, a stuck rollout is rolled back behind its record, or late advice ends the next rollout.
 func TestStuckRolloutAdvisesAbort(t *testing.T) {
 	inLayeredFleet(t, func(f *layeredFleet) {
+		time.Sleep(3 * time.Minute) // until the earlier changes count as having worked
 		f.rollOut("cfg/defaults/", "timeout: bad")()
 		advice := f.advice(f.pipeline, "cfg/defaults/", "To undo it: fencekv rollout abort cfg/defaults/")
 		f.try(f.instances...)
@@ -337,7 +354,7 @@ func TestStuckRolloutAdvisesAbort(t *testing.T) {
 		kill()
 		late()
 		f.change("cfg/prod/api/workers", "bad") // the stuck rollout is innocent
-		commands := f.advice(f.pipeline, "cfg/defaults/", "is stuck")
+		commands := f.offered(f.pipeline, "cfg/defaults/", "cfg/prod/api/workers")
 		f.heals(f.pipeline, commands, map[string]string{"cfg/prod/api/workers": "1"})
 	})
 }

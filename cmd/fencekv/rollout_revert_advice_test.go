@@ -22,7 +22,7 @@ func (c *company) mergeDuringOutage(value string) (endOutage func()) {
 }
 
 // If this fails, on-call gives a bad value to a further consumer, or believes that a working service is down.
-func TestStatusAdvisesRevertAfterOutage(t *testing.T) {
+func TestStatusWarnsOfBadChangeAfterOutage(t *testing.T) {
 	inEmptyCompany(t, func(c *company) {
 		c.mergeDuringOutage("bad")()
 		time.Sleep(15 * time.Second)
@@ -30,10 +30,10 @@ func TestStatusAdvisesRevertAfterOutage(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		for _, want := range []string{
 			`stuck: 0 of 4 consumers healthy with the new values, 1 refused, 3 waiting \(3 work with the previous values\)\n`,
-			`refused +none +fails its health check: no database\n(.* waiting, held back +app/a \(\d+s ago\)\n){3}`,
-			`both before and after the change\nThe change is probably bad: the health check fails in 1 consumer with the change, and passes in the consumers without the change\n.*\n` +
-				`To revert the change: run apply with the files from before the change\n` +
-				`To undo it: fencekv rollout abort app/ --revision \d+ --addr \S+\nTo replace the change with a correction: .*\n\z`,
+			`refused +none +fails its health check: no database\n(.* waiting, works +app/a \(\d+s ago\): waits for its stage\n){3}`,
+			`take it back: fencekv rollout abort app/ --revision \d+ --addr \S+\n` +
+				`The health check fails in 1 consumer with the change, and passes in the consumers without the change\n` +
+				`The same apply would give the change to further consumers.*\nTo replace the change with a correction: .*\n\z`,
 		} {
 			c.fencekv("rollout status app/", "", wire.ExitRollout, want)
 		}

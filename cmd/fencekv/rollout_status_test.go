@@ -62,7 +62,7 @@ func TestStatusSuspectsPutBeforeSickness(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		isBroken.Store(true)
 		time.Sleep(20 * time.Second)
-		c.fencekv("rollout status app/", "", wire.ExitRollout, `(?s)possible cause +app/a, written [^\n]*faster.*No undo is advised, because .* may also be an outage`)
+		c.fencekv("rollout status app/", "", wire.ExitRollout, `(?s)possible cause +app/a, written [^\n]*faster.*No undo is advised, because no rollout or canary has shown`)
 	})
 }
 

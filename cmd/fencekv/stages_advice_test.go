@@ -56,12 +56,12 @@ func TestStatusShowsWhoIsHeldBack(t *testing.T) {
 	inCompany(t, func(c *company) {
 		j := c.launch(inStages, "a: new")
 		time.Sleep(10 * time.Second)
-		c.fencekv("rollout status app/", "", 0, `(?s)w2[^\n]* waiting, held back +app/a \(\d+s ago\).*w1[^\n]* healthy +none`)
+		c.fencekv("rollout status app/", "", 0, `(?s)w2[^\n]* waiting, works +app/a \(\d+s ago\).*w1[^\n]* healthy +none`)
 		j.kill()
 		time.Sleep(time.Minute)
 		c.fencekv("put app/extra 2", "", 0, "")
 		time.Sleep(10 * time.Second)
-		c.fencekv("rollout status app/", "", wire.ExitRollout, `(?s)waiting, held back +app/a \(\d+s ago\).*To keep it: fencekv rollout accept`)
+		c.fencekv("rollout status app/", "", wire.ExitRollout, `(?s)waiting, works +app/a \(\d+s ago\).*To keep it: fencekv rollout accept`)
 	})
 }
 

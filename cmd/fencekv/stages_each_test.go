@@ -61,7 +61,7 @@ func TestCrashLoopIsShown(t *testing.T) {
 				c.fencekv("put app/a "+value+" --reason urgent", "", 0, "")
 				time.Sleep(45 * time.Second)
 				for range 10 {
-					c.fencekv("rollout status app/", "", wire.ExitRollout, `(?s)0 of 4 consumers.*crashed \d+ times.*4 consumers fail since [^\n]*urgent\nTo undo only that`)
+					c.fencekv("rollout status app/", "", wire.ExitRollout, `(?s)0 of 4 consumers.*crashed \d+ times.*4 consumers of app/ fail.*If you find that the change of app/a `)
 					time.Sleep(1700 * time.Millisecond)
 				}
 				c.fencekv(inStages, "a: good", wire.ExitUsage, "pass --rollout=false once")

@@ -130,7 +130,8 @@ func checkAdvice(s *fsm.State, prefix string, seen map[string]int) error {
 			return fmt.Errorf("%s has failed with no keys", c.Name)
 		}
 		if c.NoUndo != "" {
-			if seen["none"]++; !strings.Contains(c.NoUndo, "may be the correction") || len(c.Undo)+len(c.UndoKeys) > 0 {
+			isDocumented := strings.Contains(c.NoUndo, "may be the correction") || strings.HasPrefix(c.NoUndo, "most other consumers")
+			if seen["none"]++; !isDocumented || len(c.Undo)+len(c.UndoKeys) > 0 {
 				return fmt.Errorf("%s has no advice, because %s", c.Name, c.NoUndo)
 			}
 			continue

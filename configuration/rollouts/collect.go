@@ -151,7 +151,7 @@ func (f *Fleet) collectFailure(x *failure) *failureFacts {
 	found := f.examine(x)
 	return &failureFacts{
 		failure: x, crashes: x.crashes, kills: x.kills, reported: x.reported,
-		late: x.late, suspected: len(found.suspects) > 0, restored: found.doubt == whyRestored,
+		late: x.late, suspected: len(found.suspects) > 0, restored: found.doubt == doubtRestored,
 	}
 }
 

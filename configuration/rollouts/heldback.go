@@ -7,13 +7,15 @@ import "github.com/fencekv/fencekv/httpapi/wire"
 // findHeldBack returns wire.RolloutStatus.HeldBack.
 func (sc *scope) findHeldBack(all []judged, isStuck bool) *wire.HeldBack {
 	var found wire.HeldBack
+	var holdsBack bool
 	for _, j := range all {
 		works := j.newest().State == wire.ConsumerHealthy && !j.down && !j.unrelated
-		if j.state == wire.ConsumerWaiting && works && sc.isHeldBack(j.newest()) {
+		if j.state == wire.ConsumerWaiting && works {
 			found.Working++
+			holdsBack = holdsBack || sc.isHeldBack(j.newest()) // a client library doesn't report that it waits for a canary
 		}
 	}
-	if found.Working == 0 {
+	if !holdsBack {
 		return nil
 	}
 	if isStuck && sc.rollout.holdsBack() {
@@ -51,7 +53,7 @@ func (sc *scope) compareChecks(all []judged) map[*service]checkResults {
 			c.passesWithout = c.passesWithout || p.showsServiceWorks()
 			c.isSteadyWithout = c.isSteadyWithout || p.hasPassedSince(sc.nowMs-healingTime.Milliseconds())
 		case !p.hasTried(change): // the change makes no difference to it
-		case p.Sick:
+		case p.isUncured():
 			c.sickWith++
 		case p.showsServiceWorks():
 			c.passesWith = true

@@ -51,10 +51,7 @@ func exceptMarked() []cmp.Option {
 		cmp.Comparer(func(a, b wire.Cause) bool {
 			ignored := []string{"First"}
 			if a.Hidden || b.Hidden {
-				ignored = append(ignored, "Hidden", "Found", "Prefix", "Suspects", "Undo", "Rollout", "NoUndo")
-			}
-			if a.Partial || b.Partial {
-				ignored = append(ignored, "Partial", "Consumers", "Crashed", "Sick")
+				ignored = append(ignored, "Hidden", "Found", "Prefix", "Suspects", "Others", "Undo", "Rollout", "NoUndo")
 			}
 			return isSameConsumer(a.First, b.First) && cmp.Equal(a, b, cmpopts.IgnoreFields(wire.Cause{}, ignored...))
 		}),

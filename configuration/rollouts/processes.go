@@ -1,6 +1,7 @@
 package rollouts
 
 import (
+	"bytes"
 	"encoding/json"
 	"iter"
 	"slices"
@@ -154,6 +155,24 @@ func (p *process) isUncured() bool {
 
 // hasFailingCheck reports whether its last report says that its health check has failed.
 func (p *process) hasFailingCheck() bool { return p.Sick || p.CheckFailure != "" }
+
+// failedCheck is for a process that is trying keys. It returns the detail of a check that has failed since its last
+// result, or "". A further write doesn't clear that, although the next report lacks it.
+func (p *process) failedCheck() string {
+	mayHaveFailedCheck := func(v *fsm.Value) bool { return bytes.Contains(v.Data, []byte(`"checkFailure"`)) }
+	if p.CheckFailure != "" || !slices.ContainsFunc(p.entry.Earlier, mayHaveFailedCheck) { // spares decoding most histories
+		return p.CheckFailure
+	}
+	for _, r := range p.history(anyValue) {
+		if r.State != wire.ConsumerTrying {
+			break
+		}
+		if r.CheckFailure != "" {
+			return oneLine(r.CheckFailure, maxReason)
+		}
+	}
+	return ""
+}
 
 // isPassing reports whether it runs, and its latest health check is known to have passed. It may be trying newer keys.
 func (p *process) isPassing() bool {

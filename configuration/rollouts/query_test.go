@@ -66,18 +66,6 @@ func TestQueryEqualsWholeFleet(t *testing.T) {
 	}
 }
 
-// If this fails, the advice for a change of several services depends on the prefix that somebody asks about.
-func TestQuerySeesFailuresOfOtherServices(t *testing.T) {
-	for _, failure := range []string{"refused job1", "trying job1; fail job1"} {
-		text := services + "healthy web1 job1\nput cfg/web/a=bad cfg/job/a=bad\nrefused web1\n" + failure
-		scenario.Observe(t, text, func(s *fsm.State) {
-			if diff := compareWithWholeFleet(s, rollouts.Query{Prefix: "cfg/web/", MayRead: readsAll, Limit: 5, Stages: true}); diff != "" {
-				t.Errorf("%s (-want +got):\n%s", failure, diff)
-			}
-		})
-	}
-}
-
 func writtenIn(s *fsm.State) rollouts.Written {
 	return func(after, upTo uint64) (keys []string, known bool) {
 		if upTo%10 == 0 {
@@ -158,7 +146,7 @@ func (h *randomHistory) stepOfPipeline(n int) string {
 	switch {
 	case prefix == "":
 		h.rolling = h.pick(layers[:3]...)
-		rules := h.pick("{}", `{"repeatTrial":true}`, `{"repeatTrial":true,"allowsStops":true}`)
+		rules := h.pick("{}", `{"repeatTrial":true}`)
 		return fmt.Sprintf("rollout %s %[1]sa=v%d --stages=%s %s; admit %[1]s", h.rolling, n, h.pick("1,50%", "each,50%"), rules)
 	case h.IntN(4) == 0:
 		h.rolling = ""

@@ -4092,9 +4092,9 @@ components:
     SuspectChange:
       type: object
       description: >-
-        A change that was made since a consumer that refuses the keys was healthy. A `LatestChange`
-        has the first one if that is not the newest. It may be a change of another service, so roll
-        back only what a `Cause` says.
+        A change that a failing consumer has taken. A `LatestChange` has the first one if that is not
+        the newest, without the fields from `keys` on. Roll back automatically only what the `undo`
+        of a `Cause` says.
       required: [revision, at]
       properties:
         prefix: {type: string, description: That the consumer follows. Only in a `Cause`.}
@@ -4104,12 +4104,23 @@ components:
         person: {$ref: '#/components/schemas/Person'}
         holder: {type: string}
         reason: {type: string}
+        keys: {type: array, items: {type: string}, description: "Those in the layers of the service, at most three."}
+        moreKeys: {type: integer, format: int64, description: How many are left out.}
+        failing: {type: integer, format: int64, description: "The consumers of the service that have taken it, and fail."}
+        working: {type: integer, format: int64, description: Those that work with it.}
+        undo:
+          type: array
+          items: {$ref: '#/components/schemas/Undo'}
+          description: >-
+            The rollbacks that would take it back, with the later listed changes of its keys. This is
+            no advice. It is absent if the change was replaced since, or if it has a `rollout` to abort.
+        rollout: {$ref: '#/components/schemas/RolloutRef'}
 
     Cause:
       type: object
       description: >-
-        Why some consumers don't work with their keys. It has either `undo`, a `rollout` to abort, or
-        `noUndo`.
+        A service whose consumers fail. It has `undo`, or a `rollout` to abort, only if a canary or a
+        rollout has shown that a change is at fault. Otherwise it has `noUndo`.
       required: [found, prefix, consumers, first]
       properties:
         found: {type: boolean, description: The suspects are to blame. Otherwise they are only candidates.}
@@ -4117,15 +4128,24 @@ components:
         suspects:
           type: array
           items: {$ref: '#/components/schemas/SuspectChange'}
-          description: The oldest ten.
-        consumers: {type: integer, format: int64, description: How many fail for this cause.}
+          description: >-
+            The changes that the failing consumers have taken since they last stayed healthy for two
+            minutes. It has the newest ten, the oldest first. With `found`, it has only those to blame.
+        others:
+          type: array
+          items: {$ref: '#/components/schemas/SuspectChange'}
+          description: >-
+            With `found`, the rest of those changes. Without any `suspects`, the last change before
+            the consumers stayed healthy, unless one of them works with it.
+        consumers: {type: integer, format: int64, description: "How many of the service fail, also if they are `waiting` or `trying`."}
+        working: {type: integer, format: int64, description: How many of the service work.}
         crashed: {type: integer, format: int64, description: How many of those have crashed. They may have been restarted.}
         sick: {type: integer, format: int64, description: How many of the consumers fail their health check.}
         first: {$ref: '#/components/schemas/Consumer'}
         undo: {type: array, items: {$ref: '#/components/schemas/Undo'}, description: All are needed.}
         rollout: {$ref: '#/components/schemas/RolloutRef'}
-        hidden: {type: boolean, description: "You may not read all suspects. `found` is then false, even if the node knows the cause."}
-        partial: {type: boolean, description: "More consumers fail, whose prefixes you may not read."}
+        hidden: {type: boolean, description: "You may not read all those changes. `found` is false if you may not read the one to blame."}
+        partial: {type: boolean, description: "Never set, because a service is always counted whole."}
         noUndo: {type: string, description: "Why no rollback is advised, as a clause for people."}
 
     Undo:
@@ -4549,8 +4569,9 @@ components:
             The advice of a prefix begins with `stuck` or `failed` if it needs attention. `keep`
             accepts a stuck rollout, `release` a write that waits for its canary, and `force` one
             whose canary fails. An `option` is a way to end the unfinished rollout. It advises
-            nothing, and has no text.
-          x-extensible-enum: [stuck, failed, cause, undo, keep, release, force, urgent, rerun, wait, caution, inspect, other-rollout, option]
+            nothing, and has no text. A `candidate` advises nothing either, and has no `action`. It
+            names the way back for one of the `suspects`: `only` for a rollback, or `revision` for an abort.
+          x-extensible-enum: [stuck, failed, cause, undo, keep, release, force, urgent, rerun, wait, caution, inspect, other-rollout, option, candidate]
         text: {type: string, description: "For people. A sentence without its full stop, or the words that introduce the action."}
         cause: {type: integer, format: int64, description: "Which of the response's `causes` it is about, counted from 1."}
         action:
@@ -4606,6 +4627,32 @@ components:
               description: >-
                 Its `reason` is left out, or its `checkFailure` is `(hidden)`. The right `read` on
                 this prefix shows them.
+            condition:
+              type: string
+              description: >-
+                How it does with the values that it runs, whatever its `state`. It is absent if that is
+                not known. It stays `fails` until the consumer has passed a check, or has accepted its keys.
+              x-extensible-enum: [works, fails]
+            lacks:
+              type: array
+              items: {$ref: '#/components/schemas/Lack'}
+              description: One for each reason. Only in the `consumers` of a status.
+
+    Lack:
+      type: object
+      description: Keys under the prefix whose newest values a consumer doesn't run.
+      required: [case, why, keys, at]
+      properties:
+        case:
+          type: string
+          description: >-
+            It waits for a `canary` or for its `stage`, has `refused` them, has not taken them yet
+            (`pending`), or has stopped reporting (`silent`).
+          x-extensible-enum: [canary, stage, refused, pending, silent]
+        why: {type: string, description: The same for people.}
+        keys: {type: array, items: {type: string}, description: "At most three, the newest first."}
+        moreKeys: {type: integer, format: int64, description: How many are left out.}
+        at: {type: string, format: date-time, description: When the first of them was written.}
 
     ConsumerReport:
       type: object
@@ -4686,6 +4733,8 @@ components:
         restarted: {type: integer, format: int64, description: Of those that are lost.}
         unrelated: {type: integer, format: int64, description: Of those that have refused or are lost.}
         untouched: {type: integer, format: int64, description: Those that are or may be trying other keys than the unfinished rollout has changed.}
+        stillFailing: {type: integer, format: int64, description: "Of those that are trying or waiting: their `condition` is `fails`."}
+        stillBlamed: {type: integer, format: int64, description: "Of those that are still failing: the unfinished rollout is to blame."}
 
     Timeline:
       description: A page of the history of a resource.

@@ -1,20 +1,24 @@
 package wire
 
-// Cause says why some consumers don't work with their keys, and how to undo that. It has either Undo, a Rollout
-// to abort, or NoUndo.
+// Cause describes a service whose consumers fail. It has either Undo, a Rollout to abort, or NoUndo.
 type Cause struct {
-	// Found says that the Suspects are to blame. Otherwise they are only candidates, and there may be none.
+	// Found says that a canary or a rollout has shown the Suspects to be at fault. Otherwise they are all changes that
+	// the failing consumers have taken since they last stayed healthy for two minutes, and there may be none.
 	Found    bool            `json:"found"`
 	Prefix   string          `json:"prefix"`             // of the first suspect if Found, otherwise one that First follows
-	Suspects []SuspectChange `json:"suspects,omitempty"` // the oldest ten
+	Suspects []SuspectChange `json:"suspects,omitempty"` // the newest ten, the oldest first
 
-	// Hidden says that the caller may not read all suspects. Found is then false, even if the node knows the cause.
-	Hidden bool `json:"hidden,omitempty"`
+	// Others has the rest of those changes if Found. Without any Suspects, it has the last change before the consumers
+	// stayed healthy, unless one of them works with it.
+	Others []SuspectChange `json:"others,omitempty"`
 
-	Consumers int64    `json:"consumers"`         // how many fail for this cause
+	Hidden bool `json:"hidden,omitempty"` // the caller may not read all those changes
+
+	Consumers int64    `json:"consumers"`         // how many of the service fail
 	Crashed   int64    `json:"crashed,omitempty"` // of those; they may have been restarted
 	Sick      int64    `json:"sick,omitempty"`    // of the consumers: they fail their health check
-	Partial   bool     `json:"partial,omitempty"` // more fail, whose prefixes the caller may not read
+	Working   int64    `json:"working,omitempty"` // how many of the service work
+	Partial   bool     `json:"partial,omitempty"` // never set, because a service is always counted whole
 	First     Consumer `json:"first"`
 
 	Undo    []Undo      `json:"undo,omitempty"`    // all are needed

@@ -93,21 +93,17 @@ func checkChanges(c *Check, f *facts) string {
 	return "No change is refused or stuck, and no consumer has dropped out."
 }
 
-// adviceOfNode returns what rollout status advises for a prefix, or "" if the caller can't read that.
+// adviceOfNode returns what rollout status lists and advises for a prefix, or "" if the caller can't read that.
 func (f *facts) adviceOfNode(prefix string) string {
 	i := slices.IndexFunc(f.seen, func(n node) bool { return n.readStatus != nil })
 	if i < 0 || prefix == wholeStore || !f.allows(showRollout, prefix) { // a refused read would be in the audit log
 		return ""
 	}
-	read := f.seen[i].readStatus
-	s := read(prefix)
+	s := f.seen[i].readStatus(prefix)
 	if s == nil {
 		return ""
 	}
-	if s.Advice == nil { // nodes of 0.12.0 send none
-		s.Advice = advice.ForStatus(s, func(string) *wire.RolloutStatus { return nil })
-	}
-	lines := advice.Lines(f, s.Advice, printable)
+	lines := slices.Concat(advice.Listed(s.Causes, printable), advice.Lines(f, s.Advice, printable))
 	if len(lines) == 0 {
 		return ""
 	}

@@ -60,6 +60,7 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 }
 
 func statusOf(state *fsm.State, q rollouts.Query) *wire.RolloutStatus {
+	q.Hold = canaries.HoldIn(state)
 	status := q.Status(state)
 	canaries.AddToStatus(state, status, q.Now, q.MayRead)
 	rollouts.AdviseReleased(status.Causes, status.Canaries)
@@ -173,11 +174,7 @@ func (h *Handlers) ListRollouts(w http.ResponseWriter, c *call.Call) error {
 	page.Unseen, page.MoreUnseen = h.Unseen.List(state, c.Who, "")
 	trees, count := canaries.AddToTrees(state, trees, limit, q.Now, q.MayRead)
 	page.Trees, page.MoreTrees = trees, int64(count-len(trees))
-	var allCanaries []wire.Canary
-	for _, t := range page.Trees {
-		allCanaries = append(allCanaries, t.Canaries...)
-	}
-	rollouts.AdviseReleased(page.Causes, allCanaries)
+	rollouts.AdviseReleased(page.Causes, canaries.OfTrees(page.Trees)...)
 	advice.AddToList(page, latest, statusReader(state, q))
 	if err := list.Reserve(list.Bytes + len(call.AppendJSON(nil, page))); err != nil {
 		return err

@@ -21,7 +21,7 @@ var (
 	continued     = prometheus.NewDesc("fencekv_change_continued", "1 for a prefix whose rollout a node continues, because its pipeline is gone.", []string{"prefix"}, nil)
 	consumers     = prometheus.NewDesc("fencekv_consumers", "Consumers of a prefix. Those that lag also count as trying or waiting.", []string{"prefix", "state"}, nil)
 	canaryWaiting = prometheus.NewDesc("fencekv_canary_waiting", "Consumers that keep their values until the canary of a write under the prefix is healthy, by its state: waiting, trying, failing, refused or lost.", []string{"prefix", "state"}, nil)
-	refusalCauses = prometheus.NewDesc("fencekv_refusal_causes", "Causes for which consumers fail: found in a change of the prefix, or unclear for its consumers.", []string{"prefix", "state"}, nil)
+	refusalCauses = prometheus.NewDesc("fencekv_refusal_causes", "Services with failing consumers: found if a canary or a rollout blames a change of the prefix, otherwise unclear.", []string{"prefix", "state"}, nil)
 	sickCauses    = prometheus.NewDesc("fencekv_sickness_causes", "Those of fencekv_refusal_causes whose consumers all run, and fail their health checks.", []string{"prefix", "state"}, nil)
 )
 
@@ -41,6 +41,7 @@ func (c treeCollector) Collect(to chan<- prometheus.Metric) {
 	now, readsAll := expiry.ClockOf(c.node).Now(), func(string) bool { return true }
 	trees, causes := rollouts.Trees(s, now, readsAll)
 	trees, count := canaries.AddToTrees(s, trees, maxTrees, now, readsAll)
+	rollouts.AdviseReleased(causes, canaries.OfTrees(trees)...)
 	to <- prometheus.MustNewConstMetric(followedTrees, prometheus.GaugeValue, float64(count))
 	to <- prometheus.MustNewConstMetric(rolloutCache, prometheus.GaugeValue, float64(rollouts.CacheBytes()))
 	counted, sick := map[[2]string]float64{}, map[[2]string]float64{}

@@ -20,7 +20,7 @@ var unprinted = []string{
 	"At", "Author", "Holder", "Token", "Recorded", "Previous", "Changes", "Sizes", "Through", "Services",
 	"StartedMs", "Prefixes", "Failed", "Tried", "Running", "RunningHeld", "ConsumerReport.Stages", "Survivors.Service",
 	"HasCheck", "Audience", "Processes", "SickServices", "HeldBack", "Why", "FailingChecks", "HiddenIn", "Cause.Hidden",
-	"Survivors.Healthy", "AddsUp",
+	"Survivors.Healthy", "AddsUp", "StillFailing", "StillBlamed", "Condition", "Lacks", "Cause.Working",
 }
 
 func (w *world) print(words ...string) {
@@ -75,12 +75,20 @@ func (w *world) printSuspects(prefix string) {
 
 func (w *world) printCauses(causes []wire.Cause) {
 	for _, c := range causes {
-		var suspects []string
-		for _, s := range c.Suspects {
-			suspects = append(suspects, w.nameOf(s.Revision))
+		var others string
+		if len(c.Others) > 0 {
+			others = "others=" + w.nameChanges(c.Others)
 		}
-		w.print("cause of", c.First.Name+":", fmt.Sprint("suspects=", suspects), w.fields(c, "First", "Suspects", "Prefix"))
+		w.print("cause of", c.First.Name+":", "suspects="+w.nameChanges(c.Suspects), others, w.fields(c, "First", "Suspects", "Others", "Prefix"))
 	}
+}
+
+func (w *world) nameChanges(changes []wire.SuspectChange) string {
+	var names []string
+	for _, s := range changes {
+		names = append(names, w.nameOf(s.Revision))
+	}
+	return fmt.Sprint(names)
 }
 
 func (w *world) printStages(s *step) {

@@ -3,6 +3,7 @@ package rollout
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -30,8 +31,15 @@ func (n *narrator) announceFailure(o outcome) {
 	}
 }
 
-// mayStillBeStarting reports whether a consumer is sick with the change, and no check has ever passed with it.
+// httpStatus finds the response to a failed check. Reports have only a text for that, in the words of exec, Python or curl.
+var httpStatus = regexp.MustCompile(`\b(?:HTTP status|HTTP Error|returned error:) (\d{3})\b`)
+
+// mayStillBeStarting reports whether a consumer is sick with the change, and no check has ever passed with it. A program
+// that responds has started, unless it or its proxy says that it is not available.
 func mayStillBeStarting(c wire.Consumer) bool {
+	if status := httpStatus.FindStringSubmatch(c.Reason); status != nil && !slices.Contains([]string{"502", "503", "504"}, status[1]) {
+		return false
+	}
 	hasChange := c.State == wire.ConsumerRefused && !c.Unrelated
 	return hasChange && c.Sick && c.Running < c.Revision
 }

@@ -1,15 +1,12 @@
 package rollout
 
 import (
-	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/configuration/advice"
 	"github.com/fencekv/fencekv/configuration/history"
@@ -79,52 +76,9 @@ func (l changeLog) describe(c wire.SuspectChange) string {
 	if kind, _ := history.ParseReason(c.Reason); kind != history.NoRollback {
 		verb = "rolled back"
 	}
-	return l.nameKeys(c.Prefix, c.Revision) + ", " + verb + " " + advice.DescribeOrigin(c)
-}
-
-// describeMissing names the keys of a status whose newest values a consumer doesn't run.
-func (l changeLog) describeMissing(s *wire.RolloutStatus, c *wire.Consumer) string {
-	running, held := c.Running, c.RunningHeld
-	if c.Sick || c.State == wire.ConsumerTrying { // unlike a refusal, a failed check doesn't bring the previous values back
-		running, held = c.Revision, c.Held
+	keys := advice.NameKeys(c.Keys, c.MoreKeys)
+	if keys == "" { // the node names only those of a listed change
+		keys = l.nameKeys(c.Prefix, c.Revision)
 	}
-	hasEnded := c.State == wire.ConsumerLost || c.State == wire.ConsumerGone
-	switch {
-	case hasEnded, running == 0: // it runs no values
-		return ""
-	case c.State == wire.ConsumerHealthy:
-		return "none"
-	}
-	var missing []string
-	var newestAt string
-	seen := map[string]bool{}
-	for _, change := range l(s.Prefix) {
-		lacksChange := change.Revision > running || slices.Contains(held, change.Revision)
-		for _, k := range change.Keys {
-			isLayer := func(layer string) bool { return strings.HasPrefix(k.Key, layer) }
-			if lacksChange && !seen[k.Key] && slices.ContainsFunc(c.Prefixes, isLayer) {
-				missing, newestAt = append(missing, k.Key), cmp.Or(newestAt, change.At)
-			}
-			seen[k.Key] = true
-		}
-	}
-	if len(missing) > 0 {
-		return listNames(missing[:1], int64(len(missing))) + term.Mark(newestAt != "", " ("+advice.Ago(newestAt)+")")
-	}
-	if l.mayLackOthers(s, running, held) {
-		return "unknown"
-	}
-	return "none"
-}
-
-// mayLackOthers reports whether a consumer may lack a change that the log doesn't have, such as one of another layer.
-func (l changeLog) mayLackOthers(s *wire.RolloutStatus, running uint64, held []uint64) bool {
-	reachesBack := slices.ContainsFunc(l(s.Prefix), func(c wire.TreeChange) bool { return c.Revision <= running })
-	if running < s.Revision && !reachesBack {
-		return true
-	}
-	return slices.ContainsFunc(held, func(revision uint64) bool {
-		_, isFound := l.find(s.Prefix, revision)
-		return !isFound
-	})
+	return keys + ", " + verb + " " + advice.DescribeOrigin(c)
 }

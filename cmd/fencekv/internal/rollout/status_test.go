@@ -26,36 +26,6 @@ func exampleLog() changeLog {
 	return func(string) []wire.TreeChange { return changes }
 }
 
-// If this fails, on-call believes that a failing canary still has the previous values, or looks at the wrong key.
-func TestMissingChanges(t *testing.T) {
-	type report = wire.ConsumerReport
-	synctest.Test(t, func(t *testing.T) {
-		status := &wire.RolloutStatus{Prefix: "app/", Revision: 14}
-		for name, test := range map[string]struct {
-			report report
-			want   string
-		}{
-			"a refusal keeps the old values": {report{Revision: 12, Running: 9}, "app/web/log (60m ago)"},
-			"a sick canary has the change":   {report{Revision: 12, Running: 9, Sick: true}, "none"},
-			"it was held back when healthy":  {report{Revision: 12, Running: 9, RunningHeld: []uint64{9}, Sick: true}, "none"},
-			"it is sick, and held back":      {report{Revision: 12, Held: []uint64{9}, Running: 5, Sick: true}, "app/web/mode (3h ago)"},
-			"its first checks fail":          {report{State: wire.ConsumerTrying, Revision: 12, Running: 5, CheckFailure: "500"}, "none"},
-			"it lacks two changes":           {report{Running: 5}, "app/web/log and 1 more (60m ago)"},
-			"it lacks another layer's":       {report{Running: 14, RunningHeld: []uint64{13}}, "unknown"},
-			"it has died":                    {report{State: wire.ConsumerLost, Revision: 12, Running: 9}, ""},
-		} {
-			test.report.Prefixes = []string{"app/web/"}
-			if got := exampleLog().describeMissing(status, &wire.Consumer{ConsumerReport: test.report}); got != test.want {
-				t.Errorf("%s: got %q, want %q", name, got, test.want)
-			}
-		}
-		var unreadable changeLog = func(string) []wire.TreeChange { return nil }
-		if got := unreadable.describeMissing(status, &wire.Consumer{Running: 9}); got != "unknown" {
-			t.Errorf("without a history: got %q, want unknown", got)
-		}
-	})
-}
-
 // If this fails, status names a change by words that on-call can't find in a diff or a chat.
 func TestDescribeChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -77,4 +47,38 @@ func TestDescribeChange(t *testing.T) {
 			}
 		}
 	})
+}
+
+// If this fails, on-call takes a consumer for one that has the newest values, or looks at the wrong key.
+func TestDescribeLacks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		at := wire.FormatTime(time.Now().Add(-3 * time.Minute).UnixMilli())
+		lacks := []wire.Lack{
+			{Why: "waits for a canary", Keys: []string{"app/a", "app/b", "app/c"}, MoreKeys: 2, At: at},
+			{Why: "refused", Keys: []string{"app/d"}, At: at},
+		}
+		for want, c := range map[string]wire.Consumer{
+			"app/a and 4 more (3m ago): waits for a canary; app/d (3m ago): refused": {State: wire.ConsumerWaiting, Lacks: lacks},
+			"none": {State: wire.ConsumerRefused, Sick: true},
+			"":     {State: wire.ConsumerWaiting}, // as after a restore, whose keys are not known
+		} {
+			if got := describeLacks(&c); got != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		}
+	})
+}
+
+// If this fails, people give a program more time although it has long responded with an error, or get no hint for a slow one.
+func TestOnlySlowStartGetsMoreTime(t *testing.T) {
+	for detail, want := range map[string]bool{
+		"HTTP status 500": false, "HTTP status 404": false, "HTTP Error 500: Internal Server Error": false,
+		"curl: (22) The requested URL returned error: 500": false,
+		"HTTP status 503": true, "connection refused": true, "no result within 1m0s": true, "exit status 1": true,
+	} {
+		c := wire.Consumer{State: wire.ConsumerRefused, Sick: true, Running: 1, Revision: 2, Reason: "fails its health check: " + detail}
+		if got := mayStillBeStarting(c); got != want {
+			t.Errorf("%s: got %t, want %t", detail, got, want)
+		}
+	}
 }
