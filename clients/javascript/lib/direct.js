@@ -111,6 +111,7 @@ export class DirectHttp {
     const host = url.hostname.replace(/^\[|\]$/g, "");
     return {
       ...(secure && this.#certificates()),
+      allowPartialTrustChain: true, // a trusted CA need not be a root
       protocol: url.protocol,
       host: address ?? host,
       port: url.port || (secure ? 443 : 80),

@@ -6,18 +6,21 @@ import { invalid } from "./errors.js";
 const MAX_UTF8_BYTE = 0xf4;
 const MAX_ARGUMENTS = 4096; // of one call. Far more would overflow the stack
 const HEX_DIGITS = "0123456789abcdef";
+const ODD_SEGMENT = /(^|\/)(\.{0,2}\/|\.{1,2}$)/; // empty or only dots. A prefix may end in a slash
 
-// Nodes of older releases name no store.
+// A node names no store until it belongs to a cluster.
 export function storeIdOf({ headers }) {
   return headers.get("Fence-Store") ?? undefined;
 }
 
-// Slashes are escaped, too. Otherwise fetch would resolve "a/../b", and address another key.
+// Slashes stay, because Apache refuses escaped ones. But fetch would resolve "a/../b", and a proxy
+// may merge "a//b", so those would address another key.
 export function pathOf(route, name) {
   if (typeof name !== "string" || /^\.{0,2}$|\p{Surrogate}/u.test(name)) {
     throw invalid(`"${name}" is not a valid key.\nUse a string such as "app/report".`);
   }
-  return `/v1/${route}/${encodeURIComponent(name)}`;
+  const escaped = encodeURIComponent(name);
+  return `/v1/${route}/${ODD_SEGMENT.test(name) ? escaped : escaped.replaceAll("%2F", "/")}`;
 }
 
 export function post(path, fields) {

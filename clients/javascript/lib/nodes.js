@@ -223,7 +223,8 @@ export class Nodes {
   // Seals a refused request, and reports whether no copy of it took effect.
   async #seal({ path, scope, requestId: id, requestBase, storeId, signal, waitEnd }, deadline) {
     try {
-      const seal = post(pathOf("seal", scope ?? decodeURIComponent(path.split("/")[3])));
+      const key = path.split("/").slice(3).join("/");
+      const seal = post(pathOf("seal", scope ?? decodeURIComponent(key)));
       const request = { ...seal, query: { id }, requestBase, storeId, signal, deadline };
       return ["sealed", "refused"].includes(jsonOf(await this.send(request)).state);
     } catch (/** @type {any} */ error) {

@@ -82,7 +82,7 @@ export default {
     await kv.put("app/first", "v");
     await gate.faults({ match: "PUT", do: "hold-answer" });
     const put = fails(kv.put("app/second", "v"), "OutcomeUnknownError unauthenticated unknown");
-    await gate.decided("PUT /v1/kv/app%2Fsecond");
+    await gate.decided("PUT /v1/kv/app/second");
     await access(cluster, "revoke", "lee");
     await Promise.all([gate.cut(), put]);
   },

@@ -23,6 +23,21 @@ function mockClient(...bodies) {
 }
 
 export default {
+  async "a path keeps its slashes, unless somebody could take it for another key"() {
+    for (const [key, want] of Object.entries({
+      "a/b c": "a/b%20c", "a/": "a/", "a/.b/..c/...": "a/.b/..c/...", "a%2Fb": "a%252Fb",
+      "/a": "%2Fa", "a//b": "a%2F%2Fb", "a/./b": "a%2F.%2Fb", "../a": "..%2Fa", "a/..": "a%2F..",
+    })) {
+      let path;
+      const fetch = async (/** @type {any} */ url) => {
+        path = new URL(url).pathname;
+        return new Response("{}", { headers: AS_NODE });
+      };
+      await new Client("http://127.0.0.1:8700", { fetch }).timeline(key);
+      assert.equal(path, `/v1/timeline/${want}`);
+    }
+  },
+
   async "a value has a text only if it is UTF-8"() {
     const { kv, key } = await setUp();
     /** @type {[number[], string | null][]} */

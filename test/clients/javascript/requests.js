@@ -67,6 +67,15 @@ export default {
     await fails(kv.put(key, "v", { ifRevision: 1 }), "FencekvError revision_mismatch not_applied");
   },
 
+  async "the seal of a put names its whole key"() {
+    const { kv, gate, key } = await setUp({ timeoutMs: 45_000 });
+    await gate.faults({ match: "PUT", do: "pass", header: { "Fence-Proxied": "true" } });
+    await other.acquire(`${key}/a/b`, { ttlMs: 600_000 });
+    await fails(kv.put(`${key}/a/b`, "v"), "FencekvError token_required not_applied");
+    const [{ line }] = await gate.requests("POST /v1/seal/");
+    assert.equal(line.split("?")[0], `POST /v1/seal/${key}/a/b`);
+  },
+
   async "a refusal through a proxy is sealed, unless the caller chose the ID"() {
     const { kv, gate, key } = await setUp({ timeoutMs: 45_000 });
     const header = { "Fence-Proxied": "true" };
@@ -77,7 +86,7 @@ export default {
       const txn = kv.txn({ resource: key, ops }, { requestId });
       await fails(txn, "FencekvError token_required not_applied");
       const seals = await gate.requests("POST /v1/seal/");
-      assert.deepEqual(seals.map(({ line }) => line.split(/[/?]/)[3]), [encodeURIComponent(key)]);
+      assert.deepEqual(seals.map(({ line }) => line.split("?")[0]), [`POST /v1/seal/${key}`]);
     }
     const refusal = problem(401, "unauthenticated");
     await gate.faults({ ...refusal, match: "PUT", header: { ...refusal.header, ...header } });

@@ -248,6 +248,7 @@ class Certificates:
         cacert, cert, key = self._files
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # checks certificates and names
         context.minimum_version = ssl.TLSVersion.TLSv1_2
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # a trusted CA need not be a root
         if cacert:
             context.load_verify_locations(cacert)
         else:

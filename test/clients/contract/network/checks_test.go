@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
@@ -93,6 +94,26 @@ func starts(r *trial) error {
 		return err
 	}
 	return r.checkLock()
+}
+
+// works checks that a program can write and lock, and that rollouts see it.
+func works(r *trial) error {
+	if err := together(r.put, r.register, func() error { return r.call("lock", r.key("folder/")) }); err != nil {
+		return err
+	}
+	if err := r.call("put", r.key("config/first")); err != nil {
+		return err
+	}
+	if err := r.call("follow", r.key("config/")); err != nil {
+		return err
+	}
+	return within(changesWithin, func() error {
+		reports, err := r.store.Tree(r.ctx, wire.RolloutPrefix+r.key("config/")+wire.ConsumerInfix)
+		if err == nil && len(reports.Keys) == 0 {
+			return errors.New("the program has no report")
+		}
+		return err
+	})
 }
 
 // resumes checks only the writes, for a fault that makes new connections slow.

@@ -18,6 +18,8 @@ type fault struct {
 	registers   bool // the client also has a registration, which must never expire
 	onlyQuiet   bool // the busy case runs only with -busy, to save time
 	onlyUnlucky bool // it needs unluckyProxy, because a real one soon stops using a node that hangs
+	issuingCA   bool // the client trusts a CA that is no root
+	likeApache  bool // the proxy refuses an escaped slash in a path
 
 	before func(*site)        // happens before the client starts
 	strike func(*site)        // happens while it runs
@@ -88,6 +90,8 @@ var faults = []fault{
 			s.leader.Store(s.urlOf(leader))
 		},
 	},
+	{name: "only the issuing CA is trusted", fronts: []front{oneName}, needsTLS: true, onlyQuiet: true, issuingCA: true, check: works},
+	{name: "the proxy is like Apache", fronts: []front{oneProxy}, onlyQuiet: true, onlyUnlucky: true, likeApache: true, check: works},
 }
 
 // Clients begin at the first node, so that is the one that fails.

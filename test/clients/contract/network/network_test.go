@@ -147,7 +147,7 @@ func runTrial(c testCase, s *site, d *driver) error {
 	if c.fault.before != nil {
 		c.fault.before(s)
 	}
-	if err := r.call("open", strings.Join(s.endpoints, ","), s.caFile); err != nil {
+	if err := r.call("open", strings.Join(s.endpoints, ","), s.trustedFile); err != nil {
 		return err
 	}
 	defer func() {

@@ -52,18 +52,19 @@ var discardLog = log.New(io.Discard, "", 0)
 // site is the network of one trial. Its hosts have their own loopback addresses, and the same port.
 type site struct {
 	*world
-	t         *testing.T
-	name      string
-	nodeNames []string // if the client lists them
-	protocol  protocol
-	scheme    string
-	nodes     []*proxy.Port
-	entrances []*proxy.Port // to which the client connects: the nodes, or the proxy
-	endpoints []string
-	ports     []*proxy.Port
-	nextHost  netip.AddrPort
-	began     time.Time
-	tlsFiles  certs.Files
+	t           *testing.T
+	name        string
+	nodeNames   []string // if the client lists them
+	protocol    protocol
+	scheme      string
+	nodes       []*proxy.Port
+	entrances   []*proxy.Port // to which the client connects: the nodes, or the proxy
+	endpoints   []string
+	ports       []*proxy.Port
+	nextHost    netip.AddrPort
+	began       time.Time
+	tlsFiles    certs.Files
+	trustedFile string // of the CA that the client gets
 
 	leader       atomic.Value // the URL that the nodes name
 	struck       atomic.Bool
@@ -89,7 +90,7 @@ func newSite(t *testing.T, w *world, c testCase, p protocol) *site {
 	host := newSubnet()
 	s := &site{
 		world: w, t: t, name: fmt.Sprintf("kv-%x.test", host.As4()), protocol: p, scheme: "https",
-		nextHost: netip.AddrPortFrom(host, 0), began: time.Now(),
+		nextHost: netip.AddrPortFrom(host, 0), began: time.Now(), trustedFile: w.caFile,
 	}
 	if !c.hasTLS(p) {
 		s.scheme = "http"
@@ -120,14 +121,18 @@ func newSite(t *testing.T, w *world, c testCase, p protocol) *site {
 	if c.program != "" {
 		s.startShipped(c.program)
 	} else {
-		s.startServers(c.front)
+		s.startServers(c)
 	}
 	return s
 }
 
-func (s *site) startServers(f front) {
-	certificate := s.issueCertificate()
-	if !f.hasProxy() {
+func (s *site) startServers(c testCase) {
+	issue := s.issueCertificate
+	if c.fault.issuingCA {
+		issue = s.issueBelowRoot
+	}
+	certificate := issue()
+	if !c.front.hasProxy() {
 		for i, port := range s.nodes {
 			s.serve(port, s.entrance(s.node(i)), certificate)
 		}
@@ -136,7 +141,22 @@ func (s *site) startServers(f front) {
 	for i, port := range s.nodes {
 		s.serve(port, s.node(i), nil)
 	}
-	s.serve(s.entrances[0], s.entrance(s.unluckyProxy()), certificate)
+	handler := s.unluckyProxy()
+	if c.fault.likeApache {
+		handler = likeApache(handler)
+	}
+	s.serve(s.entrances[0], s.entrance(handler), certificate)
+}
+
+// likeApache refuses an escaped slash in a path, as Apache does by default.
+func likeApache(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.Contains(strings.ToUpper(r.URL.EscapedPath()), "%2F") {
+			http.NotFound(w, r)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 // issueCertificate returns one for all hosts, or nil if the site has no TLS.
