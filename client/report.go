@@ -147,7 +147,7 @@ func (r *Reporter) trying(t subject) {
 }
 
 // Healthy says that your program works with t. If it tries t as a canary and has no health check, the store hears
-// that a second later, or at Close. So keys that end the program at once reach no other instance. Healthy doesn't wait.
+// that a second later. So keys that end the program at once reach no other instance. Healthy doesn't wait.
 func (r *Reporter) Healthy(t *Tree) { r.set(wire.ConsumerHealthy, subject{Tree: t}, "") }
 
 // Refused says that your program does not work with t, and why. In the report, the values of t and of
@@ -184,7 +184,8 @@ func (r *Reporter) Stopping() {
 
 // Close removes the report, and waits up to three seconds for that. If your program is not healthy then, a
 // rollout counts it as failed, except after Stopping. The health check plays no part in that. A canary that has only
-// just accepted its keys passes, unless Close is deferred and runs during a panic.
+// just accepted its keys passes only if they are its first, as in a short job. It counts as failed if Close is
+// deferred and runs during a panic.
 func (r *Reporter) Close() {
 	if r.key == nil {
 		return
@@ -192,9 +193,10 @@ func (r *Reporter) Close() {
 	r.mu.Lock()
 	r.stopDelay()
 	r.stopHealth()
-	r.closeProbation(!isPanicking())
+	panics := isPanicking()
+	r.closeProbation(!panics)
 	state := r.said.state
-	if r.check == nil { // a canary that has not passed is still trying
+	if panics && r.check == nil { // a canary that has not passed is still trying
 		state = r.newest.State
 	}
 	orderly := state == wire.ConsumerHealthy || r.stopping && state == wire.ConsumerTrying

@@ -18,6 +18,7 @@ type probation struct {
 	timer  *time.Timer // for endsAt; may be nil
 
 	hasBegun bool // ever, so Close may find a pass that the store doesn't have yet
+	accepted int  // how often the program has accepted values
 }
 
 func (p *probation) lasts() bool { return time.Now().Before(p.endsAt) }
@@ -56,6 +57,9 @@ func (r *Reporter) onProbationEnd() {
 // tellProbation takes the state that the program says next.
 func (r *Reporter) tellProbation(state string, isCanary bool) {
 	accepts := state == wire.ConsumerHealthy && r.said.state != wire.ConsumerHealthy
+	if accepts {
+		r.probation.accepted++
+	}
 	switch {
 	case state == wire.ConsumerRefused:
 		r.probation.cancel()
@@ -69,11 +73,12 @@ func (r *Reporter) tellProbation(state string, isCanary bool) {
 	}
 }
 
-// closeProbation lets a short job pass at its orderly exit. Otherwise the last report stays "trying".
+// closeProbation lets a short job pass at its orderly exit, with the values that it has started with. Otherwise the last
+// report stays "trying". A program that a change has ended may well clean up as if nothing had happened.
 func (r *Reporter) closeProbation(orderly bool) {
 	r.probation.stopTimer()
 	isOwed := !r.probation.endsAt.IsZero() && r.said.state == wire.ConsumerHealthy
-	if orderly && isOwed {
+	if orderly && isOwed && r.probation.accepted == 1 {
 		r.probation.cancel()
 		r.compose()
 		r.send()

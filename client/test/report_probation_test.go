@@ -75,10 +75,16 @@ func playProbation(t *testing.T, c *bubble.Cluster, r *client.Reporter, step str
 	}
 }
 
-// If this fails, a short job holds a good value up, or a panic releases a bad one.
+// If this fails, a short job holds a good value up, a value that ends a service is released, or an orderly exit counts
+// as a crash.
 func TestProbationEndsAtClose(t *testing.T) {
-	for _, panics := range []bool{false, true} {
-		t.Run(fmt.Sprint("panic ", panics), func(t *testing.T) {
+	for name, test := range map[string]struct{ ranBefore, panics, passes bool }{
+		"a short job":            {passes: true},
+		"a job that panics":      {panics: true},
+		"a service that returns": {ranBefore: true},
+		"a service that panics":  {ranBefore: true, panics: true},
+	} {
+		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := bubble.Start(t, 1)
 				setMode(t, c, "first")
@@ -88,10 +94,13 @@ func TestProbationEndsAtClose(t *testing.T) {
 					defer func() { _ = recover() }()
 					r := c.Connect(client.Config{}).NewReporter(client.ReporterOptions{Prefixes: []string{"web/"}, Stages: true})
 					defer r.Close()
-					tree := &client.Tree{Revision: 1, Canary: true}
+					if test.ranBefore {
+						r.Healthy(&client.Tree{Revision: 1})
+					}
+					tree := &client.Tree{Revision: 2, Canary: true}
 					r.Trying(tree)
 					r.Healthy(tree)
-					if panics {
+					if test.panics {
 						panic("a bad value")
 					}
 				}()
@@ -102,11 +111,14 @@ func TestProbationEndsAtClose(t *testing.T) {
 					}
 					for _, change := range event.Changes {
 						text, _ := change.Bytes() // a delete has none
-						stored += string(text)
+						stored += string(text) + change.Reason
 					}
 				}
-				if !strings.Contains(stored, `"trying"`) || strings.Contains(stored, `"healthy"`) == panics {
+				if !strings.Contains(stored, `"trying"`) || strings.Contains(stored, `"running":2`) != test.passes {
 					t.Errorf("the store has had the reports %s", stored)
+				}
+				if strings.Contains(stored, wire.ConsumerStopped) == test.panics {
+					t.Errorf("the exit is wrongly taken for orderly, or for a crash: %s", stored)
 				}
 			})
 		})

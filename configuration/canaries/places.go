@@ -245,9 +245,17 @@ func (n *round) fillPlace(place int, last *member) {
 	case n.replace(place, anyone):
 	case t.Failure == nil && len(n.running) == 0: // a short job has ended, so the next one gets the writes
 		t.Values = nil
+	case t.Failure == nil && !n.hasPassed(emptyFor, left.AtMs) && n.haveAllStartedSince(t):
+		// They may be short jobs that overlap. Those never live long enough to pass, and so to end a failure.
 	default:
 		n.fail(t, false, true)
 	}
+}
+
+// haveAllStartedSince reports whether no running instance is older than the writes of a trial.
+func (n *round) haveAllStartedSince(t *trial) bool {
+	writes := n.unreleased(n.s, t.Values)
+	return len(writes) > 0 && !slices.ContainsFunc(n.running, func(m *member) bool { return m.created < slices.Min(writes) })
 }
 
 // replace gives a place to a running instance, which happens only once. A deadly value would otherwise kill one after

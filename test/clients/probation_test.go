@@ -22,7 +22,7 @@ func TestProbation(t *testing.T) {
 		t.Run(language, func(t *testing.T) {
 			t.Parallel()
 			for name, story := range map[string]func(*configService, *consumer){
-				"pass": passesAfterASecond, "short job": passesAtItsExit, "crash": crashesWithoutPassing,
+				"pass": passesAfterASecond, "exit": exitsWithoutPassing, "crash": crashesWithoutPassing,
 			} {
 				t.Run(name, func(t *testing.T) {
 					s := newConfigService(t, node)
@@ -34,6 +34,11 @@ func TestProbation(t *testing.T) {
 					story(s, canary)
 				})
 			}
+			t.Run("short job", func(t *testing.T) {
+				s := newConfigService(t, node)
+				s.program = program
+				passesAsShortJob(s)
+			})
 		})
 	}
 }
@@ -53,13 +58,31 @@ func passesAfterASecond(s *configService, p *consumer) {
 	s.stop(p, "new")
 }
 
-func passesAtItsExit(s *configService, p *consumer) {
+// The exit is orderly, but the new values may be its reason.
+func exitsWithoutPassing(s *configService, p *consumer) {
+	began := time.Now()
 	p.says(s.t, "accept")
 	s.expect(p, "change", "new")
-	// A shutdown that overtakes the listener is no pass. This report shows that the listener has returned.
-	again := s.put("defaults/mode", "hidden")
+	again := s.put("defaults/mode", "hidden") // the report about this shows that the listener has returned
 	s.awaitRevision(p, again)
 	s.stop(p, "new")
+	if took := time.Since(began); took < time.Second && s.hasPassed() {
+		s.t.Errorf("it has passed, but exited within %s: %+v", took, s.storedReports())
+	}
+}
+
+// A job that never lives for a second must release the values with which it starts.
+func passesAsShortJob(s *configService) {
+	first := s.startWith("good")
+	s.awaitReport(first, wire.ConsumerHealthy, 0)
+	s.awaitRecord()
+	s.stop(first, "good")
+	harness.Await(s.t, "the leader sees that no job runs", func() bool {
+		list := s.node.Send(s.t, "GET", wire.RouteKV+"?values=true&prefix="+wire.RolloutPrefix+s.root+"local/"+wire.CanaryRecordInfix, nil, nil)
+		return strings.Contains(string(list.Body), "idleMs")
+	})
+	s.put("web/mode", "new")
+	s.stop(s.startWith("new"), "new")
 	if !s.hasPassed() {
 		s.t.Errorf("it has stopped without a pass: %+v", s.storedReports())
 	}

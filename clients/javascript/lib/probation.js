@@ -11,6 +11,7 @@ export class Probation {
   /** @type {"none" | "running" | "over"} it is over until the pass has been reported */
   #phase = "none";
   #said;
+  #accepted = 0; // how often the program has accepted values
   #cancelTimer = () => {};
 
   /** @param {() => void} onEnd is called when a pass is due that was held back */
@@ -22,12 +23,18 @@ export class Probation {
     return this.#phase === "running";
   }
 
+  // A short job passes with its first values. After a change, those may have caused the exit.
+  get passesAtExit() {
+    return this.#accepted === 1;
+  }
+
   /** Takes the state that the program says. @param {string} said @param {boolean} isCanary */
   note(said, isCanary) {
     const accepts = said === "healthy" && this.#said !== "healthy";
     this.#said = said;
     if (said === "refused") this.cancel();
     if (!accepts) return;
+    this.#accepted++;
     if (!isCanary || this.#phase === "over") {
       this.cancel();
     } else if (this.#phase === "none") { // if further values extended it, it might never end

@@ -119,7 +119,9 @@ export class Reporter {
     const isAwaited = this.#probation?.isRunning || this.#said.canary;
     this.#probation?.cancel();
     if (farewell !== STOPPED || this.#said.state !== "healthy") return undefined;
-    if (!this.#check) return isAwaited ? this.#putOf(this.#compose()) : undefined;
+    if (this.#probation) {
+      return isAwaited && this.#probation.passesAtExit ? this.#putOf(this.#compose()) : undefined;
+    }
     const failedChecks = this.#check.unreportedFailures;
     return failedChecks > 0 ? this.#putOf({ ...this.#report, failedChecks }) : undefined;
   }

@@ -34,6 +34,7 @@ const (
 	leaderless  // all requests but those for the status get no_leader
 	changed     // the configuration changes at fromMs
 	routine     // the same, and the node says skipTrying
+	marked      // the same, and the node says canary
 	slowHealthy // each report that says healthy takes slowMs
 	lostHealthy // it gets no response
 	overloaded  // puts, updates and renewals get 503
@@ -152,34 +153,34 @@ func (c *playedCluster) has(kind faultKind, x exchange) bool {
 
 // playedConfig is the configuration at one time.
 type playedConfig struct {
-	number    int // 1 at first, and one more after each write
-	document  string
-	isRoutine bool
+	number   int // 1 at first, and one more after each write
+	document string
+	kind     faultKind // of the last write
 }
 
 func (p playedConfig) etag() string { return fmt.Sprintf(`"%d"`, p.number) }
 
 func (k faultKind) isWrite() bool {
-	return k == changed || k == routine || k == touched || k == spoiled
+	return k == changed || k == routine || k == marked || k == touched || k == spoiled
 }
 
 // config returns the configuration at a time. A case lists its writes in their order.
 func (c *playedCluster) config(atMs float64) playedConfig {
-	number, changes, extra, isRoutine := 1, 0, "", false
+	number, changes, extra, kind := 1, 0, "", changed
 	for _, f := range c.faults {
 		if !f.kind.isWrite() || f.fromMs > atMs {
 			continue
 		}
 		number++
-		extra, isRoutine = "", f.kind == routine
+		extra, kind = "", f.kind
 		switch f.kind {
-		case changed, routine:
+		case changed, routine, marked:
 			changes++
 		case spoiled:
 			extra = `,"bad":true`
 		}
 	}
-	return playedConfig{number, fmt.Sprintf(`{"a":%d%s}`, changes, extra), isRoutine}
+	return playedConfig{number, fmt.Sprintf(`{"a":%d%s}`, changes, extra), kind}
 }
 
 // pollTime returns for how long a poll waits for news.
@@ -305,7 +306,8 @@ func (c *playedCluster) playResponse(x exchange, e event, atMs float64) reply {
 	c.served[revision] = config.number
 	text, _ := json.Marshal(wire.Config{ // it can be encoded
 		Document: []byte(config.document), Digest: fmt.Sprintf("digest%x", config.document),
-		ETag: config.etag(), Store: "ours", Revision: revision, Held: []uint64{}, SkipTrying: config.isRoutine,
+		ETag: config.etag(), Store: "ours", Revision: revision, Held: []uint64{},
+		SkipTrying: config.kind == routine, Canary: config.kind == marked,
 	})
 	r.Body = string(text) + "\n"
 	return r

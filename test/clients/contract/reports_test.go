@@ -91,11 +91,22 @@ var reportCases = []loadCase{
 	{"trying overtakes a report at a crowded node", "follow", 3, 9000, append(changesAt(1000, 3000), fault{crowded, "1", 1008, 60_000}), []limit{
 		stored("trying", 3000, 3500),
 	}},
+	{"a canary passes after a second", "follow", 3, 3500, canaryAt(2000), []limit{
+		atMost(0, passes, 2000, 3000), stored("healthy", 3000, 3100),
+	}},
+	{"an exit in that second is no pass", "follow", 3, 2500, canaryAt(2000), []limit{
+		atMost(0, passes, 2000, lostMs), answered("farewell", 2500, 2600),
+	}},
+	{"a short job passes with its first values", "follow", 3, 500, canaryAt(0), []limit{
+		atMost(0, passes, 0, 500), stored("healthy", 500, 600), answered("farewell", 500, 600),
+	}},
 	{"a farewell leaves a crowded node", "follow", 3, 2100, append(changesAt(2000), fault{crowded, "1", 2008, 60_000}), leavesInTime},
 	{"a farewell does not wait for a long Retry-After", "follow", 3, 2100, append(changesAt(2000), fault{swamped, "1", 2008, 60_000}), leavesInTime},
 }
 
 var (
+	passes = counted{"healthy reports", func(x exchange) bool { return x.state == wire.ConsumerHealthy }}
+
 	slowAcrossRenewal = append(changesAt(4000), fault{slowHealthy, "1", 4000, 9000})
 	leavesInTime      = []limit{atMost(0, awayFrom("1"), 0, 2100), stored("healthy", 2100, 5100), answered("farewell", 2100, 5100)}
 	waitsAtBusyNode   = []limit{onlyAt("1"), leases(1), stored("healthy", 3000, 5000), atMost(3, kinds("update"), 1008, 3000)}
@@ -119,6 +130,8 @@ func changesAt(timesMs ...float64) (changes []fault) {
 	}
 	return changes
 }
+
+func canaryAt(atMs float64) []fault { return []fault{{marked, "123", atMs, atMs}} }
 
 func leases(most int) limit { return atMost(most, kinds("put"), 0, lostMs) }
 

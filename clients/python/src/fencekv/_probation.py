@@ -26,6 +26,7 @@ class Probation:
         self._mutex = threading.Lock()  # guards the fields below
         self._ends_at: float | None = None  # None once the pass is reported, or no longer owed
         self._said: dict[str, Any] = {}
+        self._accepted = 0  # how often the program has accepted values
         self._store = ""
         self._running: dict[str, Any] = {}  # those fields of the last healthy report
         self._failed: int | None = None  # the first revision refused since then
@@ -38,6 +39,7 @@ class Probation:
                 self._ends_at = None
             accepts = said["state"] == "healthy" and self._said.get("state") != "healthy"
             self._said = said
+            self._accepted += accepts
             if said["state"] == "refused":
                 self._ends_at = None
             elif accepts and not is_canary:
@@ -45,7 +47,9 @@ class Probation:
             elif accepts and self._ends_at is None:  # or a busy prefix would never pass
                 self._begin()
             is_awaited = is_canary or self._ends_at is not None
-            self.last_report = said if is_awaited and said["state"] == "healthy" else None
+            # A short job passes with its first values. After a change, those may cause the exit.
+            may_pass = is_awaited and self._accepted == 1 and said["state"] == "healthy"
+            self.last_report = said if may_pass else None
             self._publish(self._compose())
 
     def _begin(self) -> None:

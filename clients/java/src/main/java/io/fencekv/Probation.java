@@ -15,6 +15,7 @@ final class Probation {
   private final Runnable onEnd;
   private long endsAt = NONE; // by the running clock; NONE unless a pass is owed
   private boolean wasHealthy; // by what the program has said last
+  private long accepted; // how often the program has accepted values
 
   /** Another thread calls onEnd with the lock when a pass may be due. */
   Probation(Platform platform, Lock lock, Runnable onEnd) {
@@ -36,6 +37,14 @@ final class Probation {
       endsAt = end;
     }
     wasHealthy = "healthy".equals(said);
+    if (accepts) {
+      accepted++;
+    }
+  }
+
+  /** A short job passes with its first values. After a change, those may have caused the exit. */
+  boolean passesAtExit() {
+    return accepted == 1;
   }
 
   boolean lasts() {

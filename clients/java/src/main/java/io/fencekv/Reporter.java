@@ -155,7 +155,8 @@ final class Reporter {
     if (healthy) {
       fields = passFields(fields);
     }
-    passReport = isAwaited(state) ? Json.write(withFields(passFields(fields))) : null;
+    boolean passesAtExit = isAwaited(state) && probation.passesAtExit();
+    passReport = passesAtExit ? Json.write(withFields(passFields(fields))) : null;
     Registration updated = update(fields, healthy);
     if (healthy) {
       probation.cancel();
