@@ -39,8 +39,8 @@ type ConfigOptions[T any] struct {
 	// continue until the document changes. FollowConfig waits that long too, unless it can start from the cache.
 	RetryCheckFor time.Duration
 	// OnChange gets each value after the first, once it is current. An error or a panic refuses it. The previous
-	// value then becomes current again, and OnChange gets it at once, to take back what it has done. If that fails
-	// too, the consumer stays refused until a call succeeds. The undo or the next change makes that call.
+	// document is then decoded and checked again, and OnChange gets that value, to take back what it has done. If that
+	// fails too, the consumer stays refused until a call succeeds. The undo or the next change makes that call.
 	OnChange func(*T) error
 	// OnError gets each refusal, each [CutOffError], a key in two spellings, and trouble with
 	// the cache or the reports. Default: a warning to log/slog. Warnings about unused keys always go there.
@@ -336,7 +336,12 @@ func (l *LiveConfig[T]) goBack(refused configDocument, previous *T, why error) e
 	if l.isCurrent(refused) { // OnChange has just failed with these very values
 		return why
 	}
-	if err := l.call(l.options.OnChange, previous); err != nil {
+	// The program may have changed its value, for example to clear a password. But a check can fail for a while, and
+	// OnChange must go back even then.
+	if fresh := new(T); l.call(l.decodeGood, fresh) == nil && l.call(l.options.Check, fresh) == nil {
+		l.current.Store(fresh)
+	}
+	if err := l.call(l.options.OnChange, l.Current()); err != nil {
 		return fmt.Errorf("%w (OnChange fails with the previous values too: %w)", why, err)
 	}
 	l.torn = false

@@ -35,6 +35,12 @@ func (l *LiveConfig[T]) bind(d configDocument, value *T) error {
 	return nil
 }
 
+// decodeGood decodes the document that is in use once more. The program has had its warnings.
+func (l *LiveConfig[T]) decodeGood(value *T) error {
+	_, err := bind.Decode(l.good.JSON, value, l.spansOf(l.good))
+	return err
+}
+
 // spansOf reuses the spans until a key is added, deleted or moved to another layer.
 func (l *LiveConfig[T]) spansOf(d configDocument) bind.Spans {
 	if !sameOrigins(l.origins, d.Origins) {

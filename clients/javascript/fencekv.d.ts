@@ -456,9 +456,9 @@ export interface ConfigOptions<T = any> extends HealthOptions {
    */
   strictCache?: boolean;
   /**
-   * Gets each value after the first. An exception or a rejection refuses it, and `onChange` then
-   * gets the previous value again. If that fails too, the consumer stays refused until a call
-   * succeeds.
+   * Gets each value after the first. An exception or a rejection refuses it. The previous
+   * document is then checked again, and `onChange` gets that value. If that fails too, the consumer
+   * stays refused until a call succeeds.
    */
   onChange?: (value: Checked<T>) => unknown;
   /** Gets refusals, outages and trouble with the cache. Default: a warning on the console. */

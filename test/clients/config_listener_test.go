@@ -8,15 +8,16 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// If this fails, a program keeps half of a bad change after its undo, and counts as healthy.
+// If this fails, a program keeps half of a bad change after its undo, and counts as healthy. Or its listener goes back
+// to values that it has changed itself, and lacks a password that it took out. The programs then print "reuse".
 func TestFailedListener(t *testing.T) {
 	t.Parallel()
 	node := startConfigNode(t)
-	for _, language := range []string{"Go", "Python", "asyncio", "JavaScript"} {
+	for language, program := range configPrograms {
 		t.Run(language, func(t *testing.T) {
 			t.Parallel()
 			s := newConfigService(t, node)
-			s.program = configPrograms[language]
+			s.program = program
 			restoresListener(s)
 		})
 	}
@@ -29,7 +30,7 @@ func restoresListener(s *configService) {
 		revision := s.put("web/mode", "bad")
 		s.checks(p, "bad", verdict)
 		s.expect(p, "change", "bad")
-		s.expect(p, "change", previous)
+		s.changes(p, previous)
 		return s.awaitReport(p, wire.ConsumerRefused, revision).Failed
 	}
 
@@ -62,8 +63,17 @@ func restoresListener(s *configService) {
 	worse := s.put("web/mode", "worse")
 	s.checks(p, "worse", "fail 1")
 	s.expect(p, "change", "worse")
-	s.expect(p, "change", "next")
+	s.changes(p, "next")
 	s.awaitReport(p, wire.ConsumerRefused, worse)
+	s.awaitReport(p, wire.ConsumerHealthy, s.put("web/mode", "next"))
+
+	// If the check now fails with the previous document, the listener still goes back, to the value that it has had.
+	bad = s.put("web/mode", "bad")
+	s.checks(p, "bad", "fail 1")
+	s.expect(p, "change", "bad")
+	s.checks(p, "next", "no")
+	s.expect(p, "reuse", "next")
+	s.awaitReport(p, wire.ConsumerRefused, bad)
 	s.awaitReport(p, wire.ConsumerHealthy, s.put("web/mode", "next"))
 	s.stop(p, "next")
 }

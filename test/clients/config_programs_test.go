@@ -39,6 +39,7 @@ func init() {
 type goSettings struct {
 	Mode string
 	DB   struct{ ID int64 }
+	used bool // by the listener
 }
 
 func (s *goSettings) String() string { return fmt.Sprint(s.Mode, " ", s.DB.ID) }
@@ -97,7 +98,12 @@ func startGoConsumer(crash chan<- struct{}) (*client.LiveConfig[goSettings], err
 			return nil
 		},
 		OnChange: func(s *goSettings) error {
-			fmt.Println("change", s)
+			if s.used {
+				fmt.Println("reuse", s)
+			} else {
+				fmt.Println("change", s)
+			}
+			s.used = true
 			if verdicts.Text() == "crash" {
 				close(crash)
 			}

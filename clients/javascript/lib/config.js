@@ -23,7 +23,7 @@ export class Config {
   #cache;
   #retries;
   #closed = new AbortController();
-  #current; // the value in use, and its identity
+  #current; // the value in use, with its response and identity
   #isTorn = false; // onChange has failed, so the program may have parts of two values
   #refused; // the identity of the last offer and the reason, if it was refused
   #saved; // the identity in the cache
@@ -213,7 +213,7 @@ export class Config {
     this.#closed.signal.throwIfAborted();
     if (result === false) throw new CheckReturnedFalse();
     const value = result === true ? document : result ?? document;
-    return { identity, value };
+    return { response, identity, value };
   }
 
   /** @param {{identity: string, value: unknown}} accepted */
@@ -235,6 +235,10 @@ export class Config {
 
   // Lets onChange take back what it has done with a refused value.
   async #restoreListener() {
+    // The program may have changed its value, for example to take a password out. But a check can
+    // fail for a while, and onChange must go back even then.
+    const { response, identity } = this.#current;
+    this.#current = await this.#check(response, identity).catch(() => this.#current);
     if (this.#closed.signal.aborted) return;
     const { onChange } = this.#options;
     try {

@@ -86,7 +86,9 @@ export class Follower {
       if (this.#returned.elapsedMs >= MISSING_MS) this.#dropMissing();
       if (this.#changed) {
         this.#changed = false;
-        const keys = [...this.#keys.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
+        // The caller may change its entries, and later trees must not show that.
+        const keys = Array.from(this.#keys.values(), (each) => ({ ...each }))
+          .sort((a, b) => (a.key < b.key ? -1 : 1));
         yield { keys, storeRevision: this.#revision, storeId };
       } else {
         this.#wake = new AbortController();

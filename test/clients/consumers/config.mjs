@@ -20,7 +20,8 @@ async function check(document) {
 }
 
 function onChange(document) {
-  show("change", document);
+  show(document.used ? "reuse" : "change", document);
+  document.used = true;
   if (verdict === "crash") {
     setTimeout(() => {
       throw new Error("crash");

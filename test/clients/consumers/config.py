@@ -29,7 +29,8 @@ def check(document):
 
 
 def on_change(document):
-    show("change", document)
+    show("reuse" if "used" in document else "change", document)
+    document["used"] = True
     if verdicts[-1] == "crash":
         ends.put("crash")
     if failures:

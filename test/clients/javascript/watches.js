@@ -67,6 +67,16 @@ export default {
     await events.return();
   },
 
+  async "follow shows nothing that the program has changed in an earlier tree"() {
+    const { kv, key } = await setUp();
+    await kv.put(`${key}/password`, "secret");
+    const trees = kv.follow({ prefix: `${key}/` });
+    delete (await trees.next()).value?.keys[0].value;
+    await kv.put(`${key}/user`, "web");
+    assert.equal((await trees.next()).value?.keys[0].value, "secret");
+    await trees.return();
+  },
+
   async "a signal ends a watch that waits"() {
     const stop = new AbortController();
     const events = other.watch({ prefix: "quiet/", signal: stop.signal });

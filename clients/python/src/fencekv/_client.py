@@ -297,8 +297,8 @@ class Client(Writer):
             strict_cache: Refuses a cache that was written for none of the client's endpoints, such
                 as a copy from production.
             on_change: Gets each value after the first, in the follower's thread. An exception
-                refuses it, and on_change then gets the previous value again. If that fails too,
-                the consumer stays refused until a call succeeds.
+                refuses it. The previous document is then checked again, and on_change gets that
+                value. If that fails too, the consumer stays refused until a call succeeds.
             on_error: Gets refusals, outages and trouble with the cache, in any thread. By default
                 they are logged as warnings.
             retry_check_for: Seconds, for a check that can fail for reasons that pass. A failed one

@@ -142,6 +142,7 @@ class Config(Generic[_T]):
 
 class _Value(NamedTuple):
     digest: str
+    response: bytes
     value: object
 
 
@@ -329,7 +330,7 @@ class _Follower:
                 self._retries.schedule(offer, reason, offer.digest != self._refused[0])
                 return self._refuse(offer, error, reason)
             try:
-                self._use(value, offer.digest)
+                self._use(_Value(offer.digest, offer.response, value))
             except Exception as error:
                 return self._refuse(offer, error, reason_for(error, self._offers.list_keys))
         self._refused = "", ""
@@ -364,26 +365,34 @@ class _Follower:
             raise CheckReturnedFalse("check has returned False")
         return document if checked is None or checked is True else checked
 
-    def _use(self, value: object, digest: str) -> None:
+    def _use(self, new: _Value) -> None:
         if self._options.on_change:
             self._errors.flush()  # or on_error would get an earlier refusal after this change
-        previous, self._current = self._current, _Value(digest, value)
+        previous, self._current = self._current, new
         if not previous:
             return
         was_torn, self._is_torn = self._is_torn, True  # also for a child that is forked meanwhile
         try:
-            self._call(self._options.on_change, value)
+            self._call(self._options.on_change, new.value)
         except BaseException as error:
             self._current = previous
-            if isinstance(error, Exception) and digest != previous.digest:
-                self._restore_listener(previous.value, was_torn)
+            if isinstance(error, Exception) and new.digest != previous.digest:
+                self._restore_listener(previous, was_torn)
             raise
         self._is_torn = False
 
-    def _restore_listener(self, value: object, was_torn: bool) -> None:
+    def _restore_listener(self, previous: _Value, was_torn: bool) -> None:
         """Let on_change take back what it has done with a refused value."""
+        fresh = previous
+        # The program may have changed its value, for example to take a password out. But a check
+        # can fail for a while, and on_change must go back even then.
+        with suppress(Exception):
+            fresh = previous._replace(value=self._check(previous.response))
+        self._current = fresh
+        if self._settled is previous:
+            self._settled = fresh
         try:
-            self._call(self._options.on_change, value)
+            self._call(self._options.on_change, fresh.value)
             self._is_torn = False
         except Exception as error:
             if not was_torn:
@@ -439,7 +448,7 @@ class _Follower:
             response = self._options.cache.load() if self._options.cache else None
             if not response or (digest := digest_of(response)) == self._refused[0]:
                 return False
-            self._use(self._check(response), digest)
+            self._use(_Value(digest, response, self._check(response)))
         except Exception as error:
             self._warn(error, "can't start from the cache")
             return False

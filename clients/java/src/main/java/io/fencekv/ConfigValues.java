@@ -89,6 +89,9 @@ final class ConfigValues {
     if (refused.equals(document)) { // a listener has just failed with these very values
       return;
     }
+    if (astray > 0) {
+      renewValues();
+    }
     boolean restored = true;
     for (int i = 0; i < astray; i++) {
       try {
@@ -111,6 +114,18 @@ final class ConfigValues {
   static String reasonOf(DocumentException refusal) {
     return refusal.getCause() == null ? String.format("%.800s", refusal.withoutEntryNames())
         : "the program threw " + refusal.getCause().getClass().getName() + "; see its log";
+  }
+
+  /** The program may have changed its values, for example to clear a password. */
+  private void renewValues() {
+    try {
+      List<Object> fresh = check(document);
+      if (isOpen.getAsBoolean()) {
+        values = fresh;
+      }
+    } catch (DocumentException | Error e) {
+      // A check can fail for a while, and the listeners must go back even then.
+    }
   }
 
   private void callListener(Runnable listener) {

@@ -115,8 +115,9 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
 
   /**
    * Calls a listener with the value now, and from the daemon thread after each change. If it throws
-   * there, the change is refused, and it and the listeners before it get the previous value again.
-   * If one throws then too, even an undo is refused until the listeners have accepted a value.
+   * there, the change is refused. The previous document is then checked again, and this listener
+   * and those before it get that value. If one throws then too, even an undo is refused until the
+   * listeners have accepted a value.
    */
   public void subscribe(Consumer<? super T> listener) {
     lockOutsideCallback();

@@ -5,8 +5,10 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.IdentityHashMap;
 import java.util.Scanner;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Stream;
 
 /** The consumer of test/clients/config_test.go. */
@@ -14,6 +16,7 @@ final class ConfigProgram {
   private static final Scanner VERDICTS = new Scanner(System.in, UTF_8);
   private static volatile String verdict;
   private static volatile String event = "started ";
+  private static final AtomicInteger FAILURES = new AtomicInteger(); // that the listener still owes
 
   private ConfigProgram() {}
 
@@ -35,11 +38,16 @@ final class ConfigProgram {
     });
     Runtime.getRuntime().addShutdownHook(stop);
     var crash = new CountDownLatch(1);
+    var used = new IdentityHashMap<Settings, Boolean>();
     config.subscribe(settings -> {
-      System.out.println(event + settings);
+      System.out.println((used.put(settings, true) == null ? event : "reuse ") + settings);
       event = "change ";
       if ("crash".equals(verdict)) {
         crash.countDown();
+      }
+      if (FAILURES.get() > 0) {
+        FAILURES.decrementAndGet();
+        throw new IllegalStateException("halfway");
       }
     });
     crash.await();
@@ -66,7 +74,9 @@ final class ConfigProgram {
     Settings settings = document.bind(Settings.class);
     System.out.println("check " + settings);
     verdict = VERDICTS.nextLine();
-    if (!"accept".equals(verdict) && !"crash".equals(verdict)) {
+    if (verdict.startsWith("fail ")) {
+      FAILURES.set(Integer.parseInt(verdict.substring("fail ".length())));
+    } else if (!"accept".equals(verdict) && !"crash".equals(verdict)) {
       throw new IllegalArgumentException(verdict);
     }
     return settings;
