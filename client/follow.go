@@ -149,10 +149,6 @@ func withoutDeadline(ctx context.Context) (context.Context, context.CancelFunc) 
 	}
 }
 
-// unnamedStore stands for the store of nodes that name none. They ignore it. A node that names its store
-// refuses it, because nothing shows whether it is an upgraded node or belongs to another cluster.
-const unnamedStore = "unnamed"
-
 // run reads the keys and then their changes, until ctx ends or the caller stops.
 //
 // If a stream of changes breaks, the next one continues it, usually at another node. If that one
@@ -167,8 +163,6 @@ func (f *follower) run(ctx context.Context) error {
 		var err error
 		if !f.watch.live {
 			err = f.read(calls, kind)
-		} else if f.watch.store == "" {
-			f.watch.store = unnamedStore
 		}
 		if err == nil {
 			err = f.readChanges(calls)
@@ -195,10 +189,7 @@ func (f *follower) read(ctx context.Context, kind traffic.Kind) error {
 	}
 	f.grace.afterRead(ctx, f.tree, t)
 	old := f.watch.store
-	if old == unnamedStore {
-		old = ""
-	}
-	// The revision of a store never goes back, so that is a sign even without IDs.
+	// A store whose revision has gone back, as with an old copy of its disk, is not the same any more.
 	if nodes.DifferentStores(old, t.StoreID) || t.Revision < f.watch.after {
 		if !f.yield(nil, &ReplacedError{Old: old, New: t.StoreID}) {
 			return errStopped

@@ -12,8 +12,8 @@ import (
 // Some proxies send a write to a second node, and pass on only that answer. The first copy may have taken
 // effect, or may still be on its way. This file decides what such an answer says about both copies.
 
-// passedProxy reports whether an answer with this header has come through a proxy. The node says so, and
-// for older nodes the headers that only proxies add.
+// passedProxy reports whether an answer with this header has come through a proxy. A node can't see
+// every proxy, so the headers that only proxies add count too.
 func passedProxy(header http.Header) bool {
 	return len(header[wire.HeaderProxied])+len(header["Server"])+len(header["Via"]) > 0
 }

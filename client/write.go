@@ -85,8 +85,7 @@ func Reason(text string) WriteOption { return func(o *writeOptions) { o.reason =
 // Now gives a write to all consumers at once, past canaries and stages, for example a kill switch. It spreads no other
 // write. Put, Delete, PutWithTTL, Txn, Batch and Rollback accept it. It needs the right rollout on the keys' folders.
 //
-// The call does not wait for the consumers; see [Client.WriteProgress]. A node older than release 0.13.0 stores an
-// ordinary write, and the field Now of the result is then false.
+// The call does not wait for the consumers; see [Client.WriteProgress].
 func Now() WriteOption { return func(o *writeOptions) { o.now = true } }
 
 // Sequence is for many Puts and Deletes under one lock that must take effect in order. Number them

@@ -31,7 +31,7 @@ export class LockHeldError extends FencekvError {}
 export class LockLostError extends FencekvError {}
 export class OutcomeUnknownError extends FencekvError {}
 
-// The node says so, and for older nodes the headers that only proxies add.
+// A node can't see every proxy, so the headers that only proxies add count too.
 function passedProxy(headers) {
   return Boolean(OWN_VIA) || ["Fence-Proxied", "Server", "Via"].some((name) => headers.has(name));
 }

@@ -105,7 +105,7 @@ func parseCase(t *testing.T, name, body string) testCase {
 			next.outcomes, next.code = strings.Split(words[1], "|"), strings.Join(words[2:], " ")
 			c.calls, next = append(c.calls, next), call{}
 		case len(words) >= 4:
-			const known = "new-id base-age no-wait takes retry-after unknown was-applied old-outcome outdated other-store proxied via leader"
+			const known = "new-id base-age no-wait takes retry-after unknown was-applied outdated other-store proxied via leader"
 			next.tries = append(next.tries, try{line, words[0], words[1], words[2], words[3], parseOptions(t, words[4:], known)})
 		default:
 			t.Fatalf("%s: can't read %q", name, line)

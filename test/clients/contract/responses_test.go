@@ -85,9 +85,6 @@ func problemOf(t try, revision uint64) wire.Problem {
 	if t.options.has("was-applied") {
 		p.Outcome, p.Applied = wire.Applied, &wire.AppliedAt{Revision: revision}
 	}
-	if t.options.has("old-outcome") { // as a node of 0.11.0 says it
-		p.Outcome = wire.NotApplied
-	}
 	if t.options.has("outdated") {
 		p.Horizon, p.Revision = revision, revision
 	}

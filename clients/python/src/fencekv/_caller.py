@@ -18,7 +18,7 @@ from ._transport import Endpoint
 from ._types import Fate, Request
 
 _MIN_CONTACT = 0.25  # the least time that an endpoint gets to show that it works
-_MAX_PART = 7  # of a wait, at an old or frozen node. A new leader keeps the place for 10 s
+_MAX_PART = 7  # of a wait, at a frozen node. A new leader keeps the place for 10 s
 _MAX_BASE_AGE = 5  # the store keeps its records of requests for at least 15 s
 _MAX_BRIEF_TIMEOUT = 10  # later tries would find no record
 _BACKOFF_POLL = 0.1

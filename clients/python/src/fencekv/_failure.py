@@ -108,7 +108,7 @@ def explain(
 
 
 def passed_proxy(response: HTTPResponse) -> bool:
-    """The node says so, and for older nodes the headers that only proxies add."""
+    """A node can't see every proxy, so the headers that only proxies add count too."""
     return any(name in response.headers for name in ("Fence-Proxied", "Server", "Via"))
 
 

@@ -122,8 +122,8 @@ func (h *helper) failure(err error, path string, said *bytes.Buffer) error {
 		return fmt.Errorf("%s in %s: %w", path, redact.Credentials(h.url), fs.ErrExist)
 	}
 	err = fmt.Errorf("%s: %w", bucketHelper, err)
-	if said.Len() > 0 { // the helper of an earlier release hides no credentials
-		err = fmt.Errorf("%w: %s", err, redact.Credentials(strings.TrimSpace(said.String())))
+	if said.Len() > 0 { // the helper has hidden the credentials
+		err = fmt.Errorf("%w: %s", err, strings.TrimSpace(said.String()))
 	}
 	if ended && exit.ExitCode() == helperAgain {
 		return uploadConflict{err}

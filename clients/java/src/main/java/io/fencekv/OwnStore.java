@@ -15,7 +15,7 @@ final class OwnStore {
   private final Map<Endpoint, String> missing = new HashMap<>();
   private String id = "";
 
-  /** Compares two IDs. That of an old node is empty, and fits every store. */
+  /** Reports whether two IDs are known and differ. A node without a cluster names none. */
   static boolean differ(String one, String other) {
     return !one.isEmpty() && !other.isEmpty() && !one.equals(other);
   }
