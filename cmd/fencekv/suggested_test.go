@@ -37,7 +37,12 @@ var (
 )
 
 // foreignFlags are the flags of other programs that our messages name outside of a command line.
-var foreignFlags = []string{"keys-only", "limit" /* etcdctl */, "input-type", "output-type" /* sops */, "no-defaults" /* mysql */}
+var foreignFlags = []string{
+	"keys-only", "limit", // etcdctl
+	"input-type", "output-type", // sops
+	"no-defaults",        // mysql
+	"fail", "fail-early", // curl
+}
 
 // foreignLine matches a command line of another program, up to the end of its clause.
 var foreignLine = regexp.MustCompile(`\b(git|etcdctl) [^,;\n]*`)
