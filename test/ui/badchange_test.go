@@ -49,9 +49,9 @@ func TestBadChangePage(t *testing.T) {
 	sh("pipeline_exits 0 'oncall has accepted'; serves 10000ms; as dev fencekv put shop/timeout 10s; recovered")
 
 	sh("bad_edit")
-	p.see("A change of shop/ has failed at its canary", `"send_timeout" directive invalid value`)
+	p.see("refuses a change of shop/", "tries the change first", `"send_timeout" directive invalid value`)
 	p.await(`/quick fix\s+dev/.test(document.querySelector(".findings").innerText)`)
-	p.press("has failed at its canary")
+	p.press("refuses a change of shop/")
 	p.await(`((text) => /Refused.*quick fix/s.test(text) && !/faster|Done/.test(text))(document.querySelector(".rollout").innerText)`)
 	p.checkLooks("rollout-refused")
 	p.press("Overview")

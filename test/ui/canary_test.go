@@ -50,12 +50,13 @@ func TestCanaryOfAWrite(t *testing.T) {
 	canary.Reason, canary.CheckFailure = "fails its health check: status 503", ""
 	service.report(canary)
 	p.pollNow()
-	p.see("1 thing needs attention", failed, "web-1 tries the change first, and fails its health check", "Failed change: Fewer workers",
-		waiting, accept, takeBack)
+	p.see("1 thing needs attention", "web-1 fails its health check after a change of app/billing/",
+		"web-1 tries the change first, and fails its health check", "app/billing/pool, app/billing/workers: Fewer workers",
+		waiting, accept, "To undo only that")
 	p.checkLooks("overview-canary-failed")
 	p.visit("#/keys?key=app/billing/")
 	p.see("1 refused · 2 waiting", waiting, accept, "To undo only that")
-	p.seeNo("Caused by") // that would be other advice for the same failure
+	p.await(`document.querySelectorAll(".rollout button").length == 1`) // one failure has one way back
 	p.checkLooks("rollout-canary")
 
 	// No running consumer refuses anything, and the failure must still be told, once.

@@ -34,25 +34,22 @@ func TestOneCauseIsOneCard(t *testing.T) {
 	}
 	p := open(t, n.URL+"/ui/")
 	p.hurry()
-	hasButtons := func(within string, want int) {
-		t.Helper()
-		p.await(fmt.Sprintf(`[...document.querySelectorAll("%s button")].filter((b) => b.innerText == "Roll back").length == %d`, within, want))
-	}
 	p.signIn(addPrincipal(t, n, "team", "cfg/prod/api/", "read", "write", "lock"))
 	p.see("1 thing needs attention", "No undo is advised, because you may not read")
 	p.seeNo("Wait less")
-	hasButtons(".findings", 0)
+	p.seeListed()
 	p.press("Sign out")
 
 	p.signIn(addPrincipal(t, n, "oncall", "cfg/", "read", "write", "lock"))
-	p.see("1 thing needs attention", "5 consumers refuse a change of cfg/defaults/", "Caused by this change of cfg/defaults/: Wait less")
-	hasButtons(".findings", 1)
+	p.see("1 thing needs attention", "5 consumers of 5 folders fail")
+	p.seeListed("cfg/defaults/log: Log more, 5 failing and 0 working with it, Take back",
+		"cfg/defaults/timeout: Wait less, 5 failing and 0 working with it, Take back")
 	p.checkLooks("overview-cause")
 	p.visit("#/keys?key=cfg/prod/api/")
-	p.see("Caused by this change of cfg/defaults/: Wait less")
-	hasButtons(".rollout", 1)
+	p.seeListed("cfg/defaults/log: Log more, 1 failing and 0 working with it, Take back",
+		"cfg/defaults/timeout: Wait less, 1 failing and 0 working with it, Take back")
 	p.checkLooks("rollout-cause")
-	p.click(".rollout [aria-label^='Roll back']")
+	p.click("[aria-label='Take back: the change of cfg/defaults/timeout']")
 	p.see("Roll back cfg/defaults/?", "This changes 1 key", "All other changes stay", "soon", "10s")
 	p.checkLooks("rollout-undo")
 	p.save("Roll back", "it is refused")
@@ -70,8 +67,8 @@ func TestOneCauseIsOneCard(t *testing.T) {
 	}
 	report("cfg/prod/api/", "refused", last, ran, last)
 	p.visit("#/overview")
-	p.see("1 thing needs attention", "Possibly caused by this change of cfg/prod/api/: More workers", "Possibly caused by this change of cfg/defaults/: Wait longer", "any of 2 changes may be the cause")
-	hasButtons(".findings", 0)
+	p.see("1 thing needs attention", "cfg/prod/api/workers: More workers", "cfg/defaults/timeout: Wait longer")
+	p.seeNoAdvisedUndo()
 	p.checkLooks("overview-suspects")
 }
 
@@ -90,11 +87,11 @@ func TestCrashIsNoRefusal(t *testing.T) {
 	}
 	p := open(t, n.URL+"/ui/")
 	p.hurry()
-	p.see("2 consumers refuse a change of shop/")
+	p.see("2 consumers of shop/ fail", "Refused")
 	n.Release(t, reports[0].Resource, nil, reports[0].LeaseID)
-	p.see("2 consumers fail after a change of shop/, and 1 of them has crashed")
+	p.see("2 consumers of shop/ fail, 1 of them has crashed")
 	n.Release(t, reports[1].Resource, nil, reports[1].LeaseID)
-	p.see("2 consumers have crashed after a change of shop/", "Crashed")
+	p.see("2 consumers of shop/ have crashed", "Crashed")
 }
 
 // If this fails, an outage looks like a refusal of values.

@@ -123,8 +123,9 @@ func TestOverviewThroughIncident(t *testing.T) {
 	canary.Reason, canary.CheckFailure = "fails its health check: status 503", ""
 	service.report(canary)
 	p.seeFindings("Unhealthy", "web-1 fails its health check after a change of app/billing/", needsRight,
-		"Caused by this change of app/billing/: More workers", "admin · AGE", died,
-		correct, "To undo it: abort the rollout of app/billing/.", "Accepting the rollout would give all consumers a change that has failed.", "Abort")
+		"Caused by this change:", "app/billing/workers: More workers", "admin · AGE · 1 failing and 0 working with it",
+		"To undo it: abort the rollout of app/billing/.", "Accepting the rollout would give all consumers a change that has failed.",
+		died, correct, "Consumers: 1 refused · 1 waiting (1 works with the previous values)", "Abort")
 
 	p.press("Abort")
 	p.see("counts as a hotfix")
@@ -144,7 +145,7 @@ func TestOverviewThroughIncident(t *testing.T) {
 	service.report(wire.ConsumerReport{Name: "web-1", State: wire.ConsumerTrying, Revision: last, Running: undone, CheckFailure: "status 503"})
 	p.visit("#/keys?key=app/billing/")
 	p.see("has not passed its health check yet: (hidden)", "you need the right “read” on rollouts/.")
-	p.await(`document.querySelector(".rollout li").innerText.endsWith("has the newest values")`)
+	p.seeConsumer("web-1 Trying has not passed its health check yet: (hidden)")
 	status := startShell(t)(fmt.Sprintf("FENCEKV_AUTH_TOKEN=%s fencekv rollout status app/billing/ --addr %s", alice, n.URL))
 	if want := `(?s)the right read on rollouts/\n.*web-1 +trying +none +has not passed`; !regexp.MustCompile(want).MatchString(status) {
 		t.Errorf("the status doesn't match %s:\n%s", want, status)

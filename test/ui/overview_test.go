@@ -68,7 +68,7 @@ func TestOverview(t *testing.T) {
 	dana.Put(t, "jobs/report", "late", harness.Header{wire.HeaderToken: fmt.Sprint(late.Token)})
 	billing := addExpiring(t, n, "billing", "shop/workers", 60*time.Hour)
 	p.press("Refresh")
-	p.see("4 things need attention", "web-1 refuses a change of shop/", "timeout is not a duration", "The quota of search/ is full",
+	p.see("4 things need attention", "web-1 of shop/ fails", "timeout is not a duration", "The quota of search/ is full",
 		"worker-1 (as dana) tried to write jobs/report without holding its lock", "A secret of billing expires in 2 days", "Add two shards")
 	p.see("1 credential expires within 14 days.", "1 quota is full or nearly full.", "1 write from a former lock holder")
 	p.seeNo("does not respond")
@@ -82,8 +82,8 @@ func TestOverview(t *testing.T) {
 	p.keys("\r")
 	p.await(fmt.Sprintf(`copied == "%d"`, edit))
 
-	p.press("Roll back")
-	p.see("This changes 2 keys", "It undoes only the suspected change")
+	p.press("Take back")
+	p.see("This changes 2 keys", "It takes back only what is shown below")
 	p.press("Cancel")
 
 	for secret, texts := range map[string][]string{
@@ -169,8 +169,8 @@ func TestRollBackToTheLastHealthyKeys(t *testing.T) {
 	report := fmt.Sprintf(`{"name":"web","prefixes":["shop/"],"state":"refused","revision":%d,"running":%d,"failed":%d}`, last, good, bad)
 	n.Acquire(t, "rollouts/shop/@consumers/1", nil, wire.Acquire{Holder: "web", TTLMs: 600_000, Value: &report, Replace: true})
 	p := open(t, n.URL+"/ui/")
-	p.see("Caused by this change of shop/: hurry")
-	p.press("Roll back")
+	p.seeListed("shop/motd: harmless, 1 failing and 0 working with it, Take back", "shop/timeout: hurry, 1 failing and 0 working with it, Take back")
+	p.click("[aria-label='Take back: the change of shop/timeout']")
 	p.save("Roll back", "it is refused")
 	if got := string(n.Get(t, "shop/timeout").Body); got != "10s" {
 		t.Errorf("the timeout is %s", got)

@@ -21,10 +21,11 @@ type webSettings struct {
 	Host    string `json:"host"`
 }
 
-// webService has three real consumers of app/. They refuse fewer than one worker, and are sick with 13.
+// webService has three real consumers of app/ and secrets/app/. They refuse fewer than one worker, and are sick with 13.
 type webService struct {
 	t         *testing.T
 	instances []*client.LiveConfig[webSettings]
+	isBroken  [3]atomic.Bool // the instance is sick with any values
 }
 
 func startWebService(t *testing.T, n *harness.Node) *webService {
@@ -38,7 +39,8 @@ func startWebService(t *testing.T, n *harness.Node) *webService {
 	for i := range 3 {
 		var workers atomic.Int64
 		live, err := client.FollowConfig(t.Context(), c, client.ConfigOptions[webSettings]{
-			Layers: []string{"app/"}, Name: fmt.Sprint("web-", i+1), OnError: func(error) {}, HealthyWithin: 5 * time.Second,
+			Layers: []string{"app/", "secrets/app/"}, Optional: []string{"secrets/app/"},
+			Name: fmt.Sprint("web-", i+1), OnError: func(error) {}, HealthyWithin: 5 * time.Second,
 			Check: func(config *webSettings) error {
 				if config.Workers < 1 {
 					return errors.New("too <b>few</b> workers")
@@ -47,7 +49,7 @@ func startWebService(t *testing.T, n *harness.Node) *webService {
 				return nil
 			},
 			Health: func(context.Context) error {
-				if workers.Load() == 13 {
+				if workers.Load() == 13 || service.isBroken[i].Load() {
 					return errors.New("status <b>503</b>")
 				}
 				return nil

@@ -86,7 +86,10 @@ func withSickCanary(s *wire.RolloutStatus) *wire.RolloutStatus {
 	s.Counts = wire.ConsumerCounts{Refused: 1, Waiting: 2}
 	s.Causes = []wire.Cause{{
 		Prefix: "app/", Consumers: 1, Sick: 1, First: *canary,
-		Suspects: []wire.SuspectChange{{Prefix: "app/", Revision: 9, At: canary.At, Author: "ci", Reason: "Raise the limit"}},
+		Suspects: []wire.SuspectChange{{
+			Prefix: "app/", Revision: 9, At: canary.At, Author: "ci", Reason: "Raise the limit",
+			Keys: []string{"app/rps"}, Failing: 1, Rollout: &wire.RolloutRef{Prefix: "app/", Phase: wire.PhaseStuck, Revision: 9},
+		}},
 	}}
 	return s
 }
@@ -109,18 +112,19 @@ func TestOnlyCanariesFail(t *testing.T) {
 	p.checkLooks("overview-recovering")
 
 	node.status.Store(afterOutage(true))
-	advisesRevert := func(picture string) {
+	warns := func(picture string) {
 		t.Helper()
-		p.see("The change is probably bad", "To revert the change: run apply with the files from before the change", "1 refused · 2 waiting (2 work with the previous values)", "Abort")
-		for _, wrong := range []string{"To continue the rollout", "No undo is advised", "Accept"} {
+		p.see("The health check fails in 1 consumer with the change, and passes in the consumers without the change",
+			"1 refused · 2 waiting (2 work with the previous values)", "Abort its rollout")
+		for _, wrong := range []string{"To continue the rollout", "Accept"} {
 			p.seeNo(wrong)
 		}
 		p.checkLooks(picture)
 	}
-	advisesRevert("overview-canaries")
+	warns("overview-canaries")
 	p.visit("#/keys?key=app/")
-	p.see("has the newest values")
-	advisesRevert("rollout-canaries")
+	p.see("web-3")
+	warns("rollout-canaries")
 }
 
 // If this fails, on-call is called to a rollout that a node takes care of, or looks for the person who has ended it.

@@ -3,7 +3,10 @@
 /**
  * Runs `task` now, and `everyMs` after each run, until `signal` aborts. Runs never overlap, and
  * pause in a hidden tab. Returns a function that asks for a run at once. `everyMs` is a number,
- * or comes from pacedBy.
+ * or a function such as that of pacedBy.
+ * @param {() => unknown} task
+ * @param {{everyMs?: number | ((tookMs: number) => number), signal?: AbortSignal,
+ *   onError?: (error: any) => void}} options
  */
 export function poll(task, { everyMs = 1000, signal, onError = reportError }) {
   let timer;

@@ -2,7 +2,7 @@
 // so advice.js gets them from the page, and doesn't import them.
 
 import { spreadKey } from "./editor.js";
-import { offerEnding } from "./endrollout.js";
+import { offerAbort, offerEnding } from "./endrollout.js";
 import { offerTreeUndo } from "./rollback.js";
 
 /**
@@ -17,6 +17,8 @@ export function withActions(page) {
     spread: (key) => spreadKey(context, key),
     /** @param {{rollout: any, change: any}} status @param {string} action */
     end: (status, action) => offerEnding(context, status, action),
+    /** @param {{prefix: string, revision: number}} rollout */
+    abort: (rollout) => offerAbort(context, rollout),
   };
   /** @type {any} */
   const context = { ...page, actions };

@@ -3,11 +3,10 @@
 
 import { h } from "../../lib/dom.js";
 import { shellCommand } from "../../lib/format.js";
-import { folderLink } from "./causes.js";
-import { keyLink } from "./parts.js";
+import { folderLink, keyLink } from "./parts.js";
 
-// The pages have titles for the first two. The third is about a flag, and the last is a button.
-const UNSHOWN = ["failed", "cause", "urgent", "option"];
+// The pages have titles for the first two. The third is about a flag, and the others are buttons.
+const UNSHOWN = ["failed", "cause", "urgent", "option", "candidate"];
 
 /**
  * Returns a paragraph for each line. `own` is the prefix whose endButtons are beside them.

@@ -14,6 +14,20 @@ const ENDINGS = {
   accept: { verb: "Accept", noun: "acceptance", done: "The rollout has ended. Its values stay." },
 };
 
+/**
+ * Offers to abort the rollout that has made a listed change, and never a later one.
+ * @param {any} context @param {{prefix: string, revision: number}} listed
+ */
+export async function offerAbort(context, { prefix, revision }) {
+  let status;
+  try {
+    status = await context.client.read(apiPath("rollouts", prefix), { limit: 1 });
+  } catch (error) {
+    return context.showError(error);
+  }
+  return status.rollout?.revision === revision && offerEnding(context, status, "abort");
+}
+
 /** The request names the token of `rollout`, so it can't end one that has begun since. */
 export async function offerEnding(context, { rollout, change }, action) {
   const { client, signal, post } = context;

@@ -30,6 +30,19 @@ export function keyLink(key, prefix) {
   return h("a", { class: "mono", href: href("keys", { key }) }, name);
 }
 
+/** Links to some keys, and counts the others. @param {string[]} keys @param {number} [more] */
+export function keyLinks(keys, more) {
+  return [
+    keys.map((key, i) => [i > 0 && ", ", keyLink(key, "")]),
+    more && ` and ${count(more)} more`,
+  ];
+}
+
+export function folderLink(rights, prefix) {
+  if (!rights.can("read", prefix)) return prefix;
+  return h("a", { href: href("keys", { key: prefix }) }, prefix);
+}
+
 /** Returns the folder that has a key. That of a folder is itself. */
 export function folderOf(key) {
   return key.slice(0, key.lastIndexOf("/") + 1);
@@ -66,9 +79,9 @@ export function byline(change) {
 }
 
 /** Says who made a change, and how long ago. Beside a button, nobody has to type its revision. */
-export function madeBy(change) {
+export function madeBy(change, ...rest) {
   return h("p", { class: "muted small" },
-    h("strong", authorOf(change)), change.at && [" · ", when(change.at)]);
+    h("strong", authorOf(change)), change.at && [" · ", when(change.at)], rest);
 }
 
 /** Says why the store would refuse a change. `refusals` are the problems from a dry run. */

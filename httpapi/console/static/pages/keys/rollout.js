@@ -4,13 +4,13 @@
 /* eslint-disable no-dupe-class-members */
 
 import { h, render } from "../../lib/dom.js";
-import { count, plural, time } from "../../lib/format.js";
+import { count, time } from "../../lib/format.js";
 import { apiPath } from "../../lib/router.js";
 import { badge } from "../../lib/ui.js";
 import { adviceLines, endButtons } from "./advice.js";
-import { hasFailed, hasFailingTrial, isAboutCanary, trialsText } from "./canaries.js";
-import { causeDetails, causeTitle, folderLink, hiddenReason } from "./causes.js";
-import { NO_ABORT_REASON, authorOf, madeBy, reasonOf } from "./parts.js";
+import { hasFailed, hasFailingTrial, trialsText } from "./canaries.js";
+import { causeDetails, causeTitle, foldCauses, hiddenReason } from "./causes.js";
+import { NO_ABORT_REASON, authorOf, folderLink, keyLinks, madeBy, reasonOf } from "./parts.js";
 import { note } from "./value.js";
 
 const MAX_CONSUMERS = 12;
@@ -33,6 +33,7 @@ const STATES = {
   continued: ["Continuing", "accent"],
   superseded: ["Superseded", ""],
 };
+const CONDITIONS = { works: ["Works", "ok"], fails: ["Fails", "danger"] };
 const CONSUMER_STATES = ["healthy", "trying", "refused", "lost", "waiting", "gone", "dropped"];
 
 export class Rollout {
@@ -56,13 +57,11 @@ export class Rollout {
   }
 
   #card(status) {
-    const { revision, counts, consumers, rollout, change, causes = [], overlapping = [] } = status;
+    const { counts, consumers, rollout, change, causes = [], overlapping = [] } = status;
     const { canaries, advice = [] } = status;
     const state = rollout?.continuedBy ? "continued" : change?.state ?? status.state;
-    const hasNotice = (cause) => cause && !isAboutCanary(cause, canaries);
-    const lines = (test) =>
-      adviceLines(this.#context, advice.filter(test), this.#refresh, this.#prefix);
-    const remaining = lines((line) => !hasNotice(causes[line.cause - 1]));
+    const remaining =
+      adviceLines(this.#context, advice.filter(({ cause }) => !cause), this.#refresh, this.#prefix);
     const present = CONSUMER_STATES.filter((each) => counts[each] > 0);
     const others = present.reduce((sum, each) => sum + counts[each], 0) - consumers.length;
     const part = (each) => h("div", { class: STATES[each][1], style: { flex: counts[each] } });
@@ -78,15 +77,15 @@ export class Rollout {
           changeSummary(status),
           h("div", { class: "row" }, endButtons(this.#context, status, this.#refresh))),
         isUnfinished(rollout) && rollout.stage && stageLine(rollout.stage),
-        causes.map((cause, i) => hasNotice(cause) && h("div", { class: "notice danger" },
-          h("strong", causeTitle(cause)), causeDetails(this.#context, cause),
-          lines((line) => line.cause === i + 1))),
+        foldCauses(causes, advice).map((cause) => h("div", { class: "notice danger" },
+          h("strong", causeTitle(cause)),
+          causeDetails(this.#context, cause, this.#refresh, this.#prefix))),
         overlapping.map((other) => this.#otherRollout(other)),
         (canaries || remaining.length > 0) && h("div", { class: `notice ${toneOf(status)}` },
-          canaries && trialsText({ canaries, causes, change }), remaining),
+          canaries && trialsText({ canaries, counts }), remaining),
         rollout && !isUnfinished(rollout) && !(change?.revision > rollout.recorded) &&
           ending(rollout)),
-      h("ul", { "aria-label": "Consumers" }, consumers.map((each) => consumerItem(each, revision))),
+      h("ul", { "aria-label": "Consumers" }, consumers.map(consumerItem)),
       hiddenNotes(consumers),
       others > 0 && note(`And ${count(others)} more. Those in trouble come first.`));
   }
@@ -117,9 +116,18 @@ function hiddenNotes(consumers) {
 export function countsText({ counts, heldBack }) {
   const present = CONSUMER_STATES.filter((each) => counts[each] > 0);
   const text = present.map((each) => `${count(counts[each])} ${each}`).join(" · ");
-  if (!heldBack) return text;
-  const work = heldBack.working === 1 ? "works" : "work";
-  return `${text} (${count(heldBack.working)} ${work} with the previous values)`;
+  const work = heldBack?.working === 1 ? "works" : "work";
+  const working = heldBack ? ` (${count(heldBack.working)} ${work} with the previous values)` : "";
+  return text + working + failingText(counts);
+}
+
+// Adds up all consumers that fail, if some of those count as waiting or trying.
+function failingText(counts) {
+  if (!counts.stillFailing) return "";
+  const failing = counts.refused + counts.lost + counts.stillFailing;
+  if (failing === 1) return ". 1 consumer fails";
+  const all = CONSUMER_STATES.reduce((sum, each) => sum + (counts[each] ?? 0), 0);
+  return failing === all ? `. All ${count(all)} fail` : `. ${count(failing)} consumers fail`;
 }
 
 /** Names the change that consumers react to. A rollout that has ended may be long before it. */
@@ -130,7 +138,7 @@ export function changeSummary({ change, rollout }) {
     isUnfinished(rollout) && !change?.rollout && summary(rollout, "Rollout: "));
 }
 
-function isUnfinished(rollout) {
+export function isUnfinished(rollout) {
   return ["rolling", "baking", "stuck"].includes(rollout?.phase);
 }
 
@@ -161,47 +169,33 @@ export function howItEnded(rollout) {
   ];
 }
 
-function consumerItem(consumer, newest) {
-  const { name, state, sick, at, lagging, held, crashes, restarted } = consumer;
-  const reason = consumer.reason ?? (sick ? "fails its health check" : checkFailureOf(consumer));
+function consumerItem(consumer) {
+  const { name, state, condition, at, lagging, crashes, restarted, lacks = [] } = consumer;
   const remarks = [
-    state === "waiting" && held && "Held back",
     lagging && "Lagging",
     crashes > 1 ? `Crashed ${count(crashes)} times` : restarted && "Restarted",
     time(at),
   ];
+  // The states of the others already say whether they work.
+  const isPending = state === "waiting" || state === "trying";
   return h("li",
     h("strong", name),
-    stateBadge(state),
-    h("p", reason && [reason, h("br")],
-      h("span", { class: "muted small" },
-        `${remarks.filter(Boolean).join(" · ")} · `, runningValues(consumer, newest))));
+    h("div", { class: "row" },
+      stateBadge(state), isPending && condition && badge(...CONDITIONS[condition])),
+    h("div",
+      h("p", failureText(consumer)),
+      lacks.map(({ keys, moreKeys, why }) =>
+        h("p", "lacks ", keyLinks(keys, moreKeys), ` (${why})`)),
+      h("p", { class: "muted small" }, remarks.filter(Boolean).join(" · "))));
 }
 
-/**
- * Says why a check has failed that has not made the consumer sick.
- * @param {{state: string, checkFailure?: string}} consumer
- */
-function checkFailureOf({ state, checkFailure }) {
+/** @param {{state: string, reason?: string, sick?: boolean, checkFailure?: string}} consumer */
+function failureText({ state, reason, sick, checkFailure }) {
+  if (reason) return reason;
+  if (sick) return "fails its health check";
   if (!checkFailure) return undefined;
-  if (state === "trying") return `has not passed its health check yet: ${checkFailure}`;
-  return `has failed some health checks: ${checkFailure}`;
-}
-
-// A consumer reports a revision of the store, which can be after the newest change of the folder.
-function runningValues(consumer, newest) {
-  const { state, sick } = consumer;
-  // Unlike a refusal, a failed check doesn't bring the previous values back.
-  const [running, runningHeld = []] = sick || state === "trying"
-    ? [consumer.revision, consumer.held]
-    : [consumer.running, consumer.runningHeld];
-  if (!running) return "not yet healthy";
-  if (state === "lost") return "died with the new values";
-  if (state === "gone") return "has ended";
-  const held = runningHeld.filter((change) => change <= running);
-  if (state === "healthy") return "has the newest values";
-  if (running < newest) return "has earlier values";
-  return held.length > 0 ? `lacks ${plural(held.length, "change")}` : "has the newest values";
+  if (state === "healthy") return `has failed some health checks: ${checkFailure}`;
+  return `has not passed its health check yet: ${checkFailure}`;
 }
 
 function stateBadge(state) {

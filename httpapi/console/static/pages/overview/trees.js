@@ -4,11 +4,11 @@ import { h } from "../../lib/dom.js";
 import { plural } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
 import { adviceLines, endButtons } from "../keys/advice.js";
-import { hasFailed, hasFailingTrial, isAboutCanary, trialsText } from "../keys/canaries.js";
+import { hasFailed, hasFailingTrial, trialsText } from "../keys/canaries.js";
 import {
-  causeDetails, causeTitle, countCrashed, hiddenReason, isSickness,
+  causeDetails, causeTitle, countCrashed, foldCauses, hiddenReason, isSickness,
 } from "../keys/causes.js";
-import { changeSummary, countsText, failureOf, howItEnded } from "../keys/rollout.js";
+import { changeSummary, countsText, failureOf, howItEnded, isUnfinished } from "../keys/rollout.js";
 
 const DAY_MS = 86_400_000;
 const DROPPED = "A consumer that stops reporting has died, or can't use the cluster. " +
@@ -17,54 +17,69 @@ const BAKING = "Baking means that the pipeline watches the consumers for a while
   "and undoes the change if a consumer fails.";
 
 /**
- * Returns one finding for each cause of refusals, one for each folder with another problem, and one
+ * Returns one finding for each failing service, one for each folder with another problem, and one
  * for each rollout that its pipeline did not end.
  */
 export function treeFindings(context, { rollouts, trees, causes = [], advice = [] }) {
   const statusOf = (prefix) => ({
     ...trees.find((tree) => tree.prefix === prefix),
     prefix,
-    causes,
     rollout: rollouts.find((rollout) => rollout.prefix === prefix),
   });
-  const canaries = trees.flatMap((tree) => tree.canaries ?? []);
+  // The finding of a service also tells of the folder with its newest listed change. But a rollout
+  // that is not to blame keeps a finding, so that its buttons don't look like the way out.
+  const told = new Set();
+  const serviceFindings = foldCauses(causes, advice).map((cause) => {
+    const status = statusOf(cause.rollout?.prefix ?? cause.suspects.at(-1)?.prefix ?? cause.prefix);
+    const isApart = told.has(status.prefix) || (!cause.rollout && isUnfinished(status.rollout));
+    if (!isApart) told.add(status.prefix);
+    return causeFinding(context, cause, isApart ? {} : status);
+  });
   // Each layer of a service lists its canary, and the layer with the write tells of the failure.
   const isToldElsewhere = (canary, prefix) => canary.prefix !== prefix &&
     trees.some((tree) => tree.prefix === canary.prefix);
-  const isExplained = ({ prefix, state, canaries: own = [] }) => {
-    const failed = own.filter(hasFailed);
+  const isExplained = ({ prefix, state, counts, canaries = [] }) => {
+    if (told.has(prefix)) return true;
+    const failed = canaries.filter(hasFailed);
     if (failed.some((canary) => !isToldElsewhere(canary, prefix))) return false;
     if (failed.length > 0 && state !== "stuck") return true;
-    return state === "refused" || causes.some(({ rollout }) => rollout?.prefix === prefix);
+    if (isUnfinished(statusOf(prefix).rollout)) return false;
+    const doAllPendingFail = counts.stillFailing === counts.trying + counts.waiting;
+    return state === "refused" || doAllPendingFail;
   };
   return [
-    ...causes.map((cause, i) => !isAboutCanary(cause, canaries) &&
-      causeFinding(context, cause, advice.filter((line) => line.cause === i + 1), statusOf)),
+    ...serviceFindings,
     ...trees.map((tree) => !isExplained(tree) && treeFinding(context, statusOf(tree.prefix))),
     ...rollouts.filter(wasEndedByOthers).sort((a, b) => b.recorded - a.recorded).map(endingFinding),
   ].filter(Boolean);
 }
 
-function causeFinding(context, cause, advice, statusOf) {
-  const { prefix, first, suspects, noUndo, rollout } = cause;
-  // The rollout that is to blame has no finding of its own, so its advice is shown here.
-  const status = rollout ? statusOf(rollout.prefix) : {};
+// `status` is that of a folder which has no finding, or empty.
+function causeFinding(context, cause, status) {
+  const { id, prefix, first, advice } = cause;
+  const { canaries, counts } = status;
+  const own = status.rollout?.prefix;
   const isNew = ({ text }) => !advice.some((line) => line.text === text);
-  const lines = [...(status.advice ?? []).filter(isNew), ...advice];
   return {
-    id: `cause ${prefix} ${suspects?.[0].revision ?? noUndo}`,
+    id: `cause ${id}`,
     tone: "danger",
     label: causeLabel(cause),
     title: causeTitle(cause),
-    link: href("keys", { key: prefix }),
+    link: href("keys", { key: status.prefix ?? prefix }),
     details: () => [
       first.reason && h("pre", `${first.name}: ${first.reason}`),
       hiddenReason(first),
-      causeDetails(context, cause),
-      adviceLines(context, lines, context.refresh, status.rollout?.prefix),
+      causeDetails(context, cause, context.refresh, own),
+      trialsText({ canaries, counts }),
+      adviceLines(context, (status.advice ?? []).filter(isNew), context.refresh, own),
+      counts && countsLine(status),
     ],
     actions: () => endButtons(context, status, context.refresh),
   };
+}
+
+function countsLine(status) {
+  return h("p", { class: "muted small" }, `Consumers: ${countsText(status) || "none"}`);
 }
 
 /**
@@ -97,7 +112,7 @@ function treeFinding(context, status) {
       adviceLines(context, status.advice ?? [], context.refresh, prefix),
       label === "Dropped" ? h("p", DROPPED) : !isOfCanary && changeSummary(status),
       label === "Baking" && h("p", BAKING),
-      h("p", { class: "muted small" }, `Consumers: ${countsText(status) || "none"}`),
+      countsLine(status),
     ],
     actions: () => endButtons(context, status, context.refresh),
   };
@@ -128,11 +143,10 @@ function endingFinding(rollout) {
   };
 }
 
-function headlineOf({ prefix, state, counts, rollout, untested, heldBack, canaries }) {
+function headlineOf({ prefix, state, counts, rollout, untested, canaries }) {
   if (rollout?.continuedBy) {
     return ["accent", "Continuing", `A node continues the rollout of ${prefix}`];
   }
-  if (heldBack?.lasting) return ["danger", "Stuck", `The change of ${prefix} is probably bad`];
   if (state === "stuck" && untested) {
     return ["danger", "Untested", `The rollout of ${prefix} has stopped without a result`];
   }
@@ -141,7 +155,9 @@ function headlineOf({ prefix, state, counts, rollout, untested, heldBack, canari
     return ["danger", "Refused", `A change of ${prefix} has failed at its canary`];
   }
   const dropped = counts.dropped > 0 && `${plural(counts.dropped, "consumer")} stopped reporting`;
-  if (state !== "rolling") return dropped && ["warn", "Dropped", `${dropped} on ${prefix}`];
+  if (!["rolling", "refused"].includes(state)) {
+    return dropped && ["warn", "Dropped", `${dropped} on ${prefix}`];
+  }
   const label = rollout?.phase === "baking" ? "Baking" : "Rolling out";
   // Consumers also try values when they start, or when another of their layers has changed.
   const isChanging = ["rolling", "baking"].includes(rollout?.phase) || counts.waiting > 0;
