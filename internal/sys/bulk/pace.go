@@ -11,11 +11,15 @@ import (
 )
 
 const (
-	// stepTime is the least time for a step and the rest after it. So a slow step needs no rest.
+	// stepTime is the least time for a step and the rest after it.
 	stepTime = 4 * time.Millisecond
 
+	// A slow step shows that the disk or the processor is short, so an equal rest follows (make bench NAME=large).
+	// One that takes longer than longestRest has rather waited for its source.
+	longestRest = 50 * time.Millisecond
+
 	// lead is how many times as fast as the log the work may be in any case.
-	lead = 8
+	lead = 2
 )
 
 // Pace knows how busy the log is. A nil Pace changes nothing, and no Pace changes the work on other disks.
@@ -78,7 +82,12 @@ func (p *Pace) advance() {
 
 // rest leaves the disk to the log after a step of so many bytes.
 func (p *Pace) rest(began time.Time, bytes int64) {
-	if _, perSecond := p.logged(); perSecond > 0 {
-		time.Sleep(min(stepTime, time.Duration(bytes)*time.Second/time.Duration(lead*perSecond)) - time.Since(began))
+	_, perSecond := p.logged()
+	if perSecond == 0 {
+		return
 	}
+	step := time.Since(began)
+	wanted := max(stepTime-step, min(step, longestRest))
+	allowed := time.Duration(bytes)*time.Second/time.Duration(lead*perSecond) - step
+	time.Sleep(min(wanted, allowed))
 }

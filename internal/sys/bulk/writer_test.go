@@ -45,12 +45,14 @@ func TestSharesDisk(t *testing.T) {
 		logged      int           // every millisecond
 		least, most time.Duration // for the file
 	}{
-		"an idle log":             {0, 0, 0, 0},
-		"a quiet log":             {0, 100, size / leastPiece * stepTime, size / leastPiece * stepTime},
-		"a quiet log, slow disk":  {2 * stepTime, 100, size / leastPiece * 2 * stepTime, size / leastPiece * 2 * stepTime},
-		"a busy log":              {0, 64 << 10, 0, size / (64 << 10) / lead * 1010 * time.Microsecond},
-		"a busy log, slow disk":   {40 * time.Millisecond, 64 << 10, 0, size / (64 << 10) * 1020 * time.Microsecond},
-		"a log that has no limit": {time.Millisecond, 64 << 20, size / largestPiece * time.Millisecond, time.Second},
+		"an idle log":               {0, 0, 0, 0},
+		"a quiet log":               {0, 100, size / leastPiece * stepTime, size / leastPiece * stepTime},
+		"a quiet log, slow disk":    {2 * stepTime, 100, size / leastPiece * 4 * stepTime, size / leastPiece * 4 * stepTime},
+		"a quiet log, slow source":  {2 * longestRest, 100, size / leastPiece * 3 * longestRest, size / leastPiece * 3 * longestRest},
+		"200 large writes a second": {2 * stepTime, 13 << 10, size / leastPiece * 4 * stepTime, size / (13 << 10) / lead * time.Millisecond},
+		"a busy log":                {0, 64 << 10, 0, size / (64 << 10) / lead * 1010 * time.Microsecond},
+		"a busy log, slow disk":     {40 * time.Millisecond, 64 << 10, 0, size / (64 << 10) * 1020 * time.Microsecond},
+		"a log that has no limit":   {time.Millisecond, 64 << 20, size / largestPiece * time.Millisecond, time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var pace Pace
