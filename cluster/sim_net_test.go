@@ -58,6 +58,7 @@ type simNode struct {
 	free     uint64        // free bytes on its disk
 	ahead    time.Duration // of its wall clock
 	interval time.Duration // between its snapshots; 0 for simSnapshotInterval
+	entries  uint64        // between its snapshots; 0 for simSnapshotEntries
 }
 
 // leaderURL reaches whichever node leads.
@@ -130,7 +131,7 @@ func (net *simNet) start(name string) {
 	node, err := cluster.Start(cluster.Config{
 		Name: name, Dir: machine.dir, HTTPAddress: "http://" + name, Build: "sim", Expect: expect, Join: join, Replica: machine.replica, StorageLow: simStorageLow,
 		Settings:        cluster.SettingsChange{History: &history, RequestRetentionMs: &retention},
-		SnapshotEntries: simSnapshotEntries, SnapshotInterval: cmp.Or(machine.interval, simSnapshotInterval), Logger: net.log.Named(name),
+		SnapshotEntries: cmp.Or(machine.entries, simSnapshotEntries), SnapshotInterval: cmp.Or(machine.interval, simSnapshotInterval), Logger: net.log.Named(name),
 		Parts: cluster.Parts{
 			Identity: machine.identity, Stores: machine.stores, Port: port, Greet: net.greet(name), AskJoin: net.askJoin(name),
 			FreeSpace:       func() (uint64, error) { net.mu.Lock(); defer net.mu.Unlock(); return machine.free, nil },

@@ -162,17 +162,8 @@ func (b *backlog) oldestForCatchUp() uint64 {
 // since the newest one or because of their bytes. Fewer entries than least are never too many.
 // Both limits are multiplied by stretch, which is 1 or more.
 func (b *backlog) due(head *fsm.Head, least uint64, stretch float64) bool {
-	entries := float64(maxEntries(head, least))
+	entries := float64(max(least, uint64(head.Held)/heldPerEntry))
 	bytes := max(b.maxBytes(), memory.Share(head.Held*backlogPerHeld, 16)) + head.Locks*backlogPerLock
 	return float64(head.Index) >= float64(b.index.Load())+entries*stretch ||
 		float64(b.bytes()) >= float64(bytes)*stretch
-}
-
-// dueInCalm reports whether a calm node should take a snapshot, to shorten its next start.
-func (b *backlog) dueInCalm(head *fsm.Head, least uint64) bool {
-	return head.Index >= b.index.Load()+max(leastCalmEntries, maxEntries(head, least)/calmShare)
-}
-
-func maxEntries(head *fsm.Head, least uint64) uint64 {
-	return max(least, uint64(head.Held)/heldPerEntry)
 }

@@ -41,7 +41,7 @@ type Snapshotter struct {
 	Troubles *trouble.Set
 
 	Interval        time.Duration // between two looks at the backlog
-	LeastEntries    uint64        // between two snapshots of a busy node
+	LeastEntries    uint64        // after which a snapshot is due under any load
 	TrailingEntries uint64        // that stay in the log behind a snapshot
 
 	FreeSpace  func() (uint64, error)
@@ -64,7 +64,7 @@ func (c *Snapshotter) Run() {
 	tick := time.NewTicker(c.Interval)
 	defer tick.Stop()
 	newest, stretch := c.Elapsed(), 1+rand.Float64()/2
-	quiet := calm{since: newest, lookedAt: newest, index: c.Store.Head.Load().Index}
+	replay := newReplayLimit(newest, &c.Store.Backlog, c.Store.Head.Load())
 	c.Store.Backlog.markStored(c.Stores.Log) // here, so that the start does not wait for it
 	for {
 		select {
@@ -83,18 +83,20 @@ func (c *Snapshotter) Run() {
 		old := head.Index > behind.index.Load() && c.Elapsed()-newest >= snapshotMaxAge
 		// Later, the log may have taken the space of the snapshot that would free it.
 		early := behind.bytes() >= tightSegments*c.Stores.SegmentBytes && c.isTight()
-		isCalm := quiet.look(c.Elapsed(), head.Index).Seconds() >= calmTime.Seconds()*stretch
-		dueInCalm := isCalm && behind.dueInCalm(head, c.LeastEntries)
-		if !old && !early && !dueInCalm && !behind.due(head, c.LeastEntries, stretch) {
+		replay.look(c.Elapsed(), behind, head)
+		slowsStart := replay.isReached(behind, head, c.LeastEntries, stretch)
+		if !old && !early && !slowsStart && !behind.due(head, c.LeastEntries, stretch) {
 			c.noteResult(nil) // another snapshot has taken the place of one that failed
 			continue
 		}
 		if c.Elapsed()-c.failedAt < c.failurePause {
 			continue
 		}
+		began := c.Elapsed()
 		switch err := c.TakeSnapshot(); {
 		case err == nil, errors.Is(err, raftfix.ErrNothingNewToSnapshot):
 			newest, stretch = c.Elapsed(), 1+rand.Float64()/2
+			replay.snapshotTime = newest - began
 			c.noteResult(nil)
 		case !errors.Is(err, raftfix.ErrRaftShutdown):
 			c.noteResult(err)
