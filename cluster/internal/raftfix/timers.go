@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fencekv/fencekv/internal/sys/coarse"
 )
 
 const (
@@ -151,19 +153,30 @@ func (t *timers) apply(r *raft.Raft) {
 	})
 }
 
-// run counts steps until Raft shuts down. They differ in length, so that nodes don't act at the same moment.
+// nextStep returns the length of a step. While all is well, a step only looks, and shares the wake-up of the node's other
+// checks (make bench NAME=idle). Otherwise steps differ in length, so that nodes don't act at the same moment.
+func nextStep(timeout time.Duration, inContact bool) time.Duration {
+	mean := timeout / stepsPerTimeout
+	if inContact && 2*mean >= coarse.Grain {
+		return coarse.Wait(max(mean, coarse.Grain))
+	}
+	return mean/2 + rand.N(mean)
+}
+
+// run counts steps until Raft shuts down.
 func (t *timers) run() {
 	r, life, timeout := t.node.raft.Load(), t.node.cfg.Life, t.node.cfg.Heartbeat
 	var (
-		state   raft.RaftState
-		term    uint64
-		contact time.Time
-		tries   int             // elections in a row in which this node was a candidate
-		chance  float64         // stretches a follower's timeout by up to as much again
-		loop    chan<- raft.RPC // nil unless the node must forget its leader, which may be itself
+		state     raft.RaftState
+		term      uint64
+		contact   time.Time
+		inContact bool            // with the leader or a majority, during the last step
+		tries     int             // elections in a row in which this node was a candidate
+		chance    float64         // stretches a follower's timeout by up to as much again
+		loop      chan<- raft.RPC // nil unless the node must forget its leader, which may be itself
 	)
 	for {
-		step := timeout/stepsPerTimeout/2 + rand.N(timeout/stepsPerTimeout)
+		step := nextStep(timeout, inContact)
 		select {
 		case loop <- raft.RPC{Command: forgetLeader(term), RespChan: make(chan raft.RPCResponse, 1)}:
 			t.node.log.Warn("no contact, so this node gives up its role", "role", state, "term", term)
@@ -187,6 +200,7 @@ func (t *timers) run() {
 		_, leader := r.LeaderWithID()
 		patience := max(timeout<<min(max(tries-1, 0), maxDoublings), voteMargin*t.highestCost(leader != ""))
 		silence := t.count(step, state)
+		inContact = leader != "" && silence == 0
 		t.patience.Store(int64(patience))
 		if leader != "" && t.beaten.Load() != term {
 			silence /= firstHeartbeat
