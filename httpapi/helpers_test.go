@@ -135,8 +135,12 @@ func (s *site) connect(ctx context.Context, target string, headers ...string) *h
 // check checks what must be true for every answer.
 func (a *answer) check(method, target string) {
 	a.t.Helper()
-	if a.header.Get(wire.HeaderNode) == "" || a.header.Get("Cache-Control") != "no-store, no-transform" || a.header.Get("Cross-Origin-Resource-Policy") != "same-origin" {
+	if a.header.Get(wire.HeaderNode) == "" || a.header.Get("Cache-Control") != "no-store, no-transform" {
 		a.t.Errorf("%s: headers %v", a.what, a.header)
+	}
+	embeddable := method != "PUT" && method != "DELETE"
+	if policy := a.header.Get("Cross-Origin-Resource-Policy"); embeddable != (policy == "same-origin") {
+		a.t.Errorf("%s: Cross-Origin-Resource-Policy %q", a.what, policy)
 	}
 	mutation := method == "PUT" || method == "POST" || method == "DELETE" || method == "LOCK" || method == "UNLOCK"
 	outcome := wire.Outcome(a.header.Get(wire.HeaderOutcome))

@@ -501,7 +501,8 @@ func (s *site) refused(node *server.Server, a attack, fill *strings.Replacer) st
 // checkHeaders checks that no answer can be used by a web page of another site.
 func (s *site) checkHeaders(answer *http.Response) {
 	s.t.Helper()
-	if got := answer.Header.Get("Cross-Origin-Resource-Policy"); got != "same-origin" {
+	needsPreflight := answer.Request.Method == http.MethodPut || answer.Request.Method == http.MethodDelete
+	if got := answer.Header.Get("Cross-Origin-Resource-Policy"); got != "same-origin" && !needsPreflight {
 		s.t.Errorf("%s: Cross-Origin-Resource-Policy %q", answer.Request.URL, got)
 	}
 	for name := range answer.Header {

@@ -62,6 +62,11 @@ func (a *Sender) SetCommonHeaders(w http.ResponseWriter, method string) {
 		header[wire.HeaderLeader] = a.leaderHeader(leader.HTTPAddress)
 	}
 	header["Cache-Control"] = call.NoStore
+	// No cache keeps the answer to these, and no page can embed it. With two more headers, each write would make the
+	// map grow (BenchmarkPlainPut).
+	if method == http.MethodPut || method == http.MethodDelete {
+		return
+	}
 	header["Vary"] = call.VaryByCaller
 	// Some browsers don't say which site a request is for, so checkOrigin can't refuse it.
 	// This header keeps a page of another site from embedding the answer as an image or script.
