@@ -103,19 +103,18 @@ type Joiner struct {
 	ServerID    string `json:"serverId"`
 	RaftAddress string `json:"raftAddress"`
 
-	// Replica asks for no vote. Nodes of level 1 refuse the field, and would otherwise give it one.
+	// Replica asks for no vote.
 	Replica bool `json:"replica,omitempty"`
 
 	// JoinSecret is the ID of the secret with which the node joins. It is empty if the caller may add
 	// nodes anyway. Only the node that checked the secret sets it.
 	JoinSecret string `json:"-"`
 
-	// KnownLevel is that of the node's build. With 0 it is not checked. Over HTTP it is sent as
-	// HeaderKnownLevel, because nodes of level 1 refuse a body with more fields.
+	// KnownLevel is that of the node's build. With 0 it is not checked.
 	KnownLevel uint64 `json:"-"`
 }
 
-// HeaderKnownLevel carries Joiner.KnownLevel. Builds of level 1 don't send it.
+// HeaderKnownLevel carries Joiner.KnownLevel over HTTP.
 const HeaderKnownLevel = "Known-Level"
 
 // SpentSecret is the JoinSecret of a node that asks again because it got no answer. No secret has this
@@ -148,7 +147,7 @@ type Hello struct {
 	Store string `json:"-"`
 }
 
-// Level returns the highest level that the node knows. Builds of level 1 don't say it.
+// Level returns the highest level that the node knows. It is the lowest one if the node doesn't say, as to a stranger.
 func (h Hello) Level() uint64 { return max(h.KnownLevel, fsm.Level1) }
 
 // For returns the answer to somebody who claims a server ID. A member tells strangers only its name. A

@@ -29,7 +29,7 @@ import (
 const keyFirstMembers = "fencekv/first-members"
 
 // keyFoundingLevel is the key of the stable store for membership.FoundingLevel. A node may restart
-// between forming the cluster and founding the store. Builds of level 1 don't write it.
+// between forming the cluster and founding the store. A directory without it began at level 1.
 const keyFoundingLevel = "fencekv/founding-level"
 
 // ErrNotExpected means that an existing cluster does not list this node. The node may have lost

@@ -29,8 +29,8 @@ const (
 	maxPatience = time.Minute // for which the leader works on a forwarded command
 	maxReason   = 64          // bytes
 
-	// filesLostMark stands for ErrFilesLost, in the place of the retry time of a NotReady. Nodes of 0.11.0 send and
-	// expect it. They would take an error with a further field for an unknown outcome.
+	// filesLostMark stands for ErrFilesLost, in the place of the retry time of a NotReady. A reply has no field
+	// for the cause, and a follower takes one with a further field for an unknown outcome.
 	filesLostMark = 999
 )
 

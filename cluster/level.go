@@ -29,9 +29,6 @@ func needsLevel(what string, needed, level uint64) error {
 
 // checkJoinerLevel refuses a node whose build could not apply the log.
 func checkJoinerLevel(j Joiner, level uint64) error {
-	if j.Replica && level < fsm.Level2 { // a leader with an older build would give it a vote
-		return &Error{Reason: Conflict, Err: needsLevel("a replica", fsm.Level2, level)}
-	}
 	if j.KnownLevel == 0 || j.KnownLevel >= level {
 		return nil
 	}
@@ -69,9 +66,8 @@ func (c *memberChanges) finalize(ctx context.Context, by fsm.Who) (before uint64
 	return before, err
 }
 
-// checkMembersKnow refuses unless every member knows level. A build of level 1 stops at a Raise even
-// if the store refuses it. So this checks what the store will check, and asks each member as well:
-// one that is down may have been stepped back since it announced its build.
+// checkMembersKnow refuses unless every member knows level. It checks what the store will check, and
+// asks each member as well: one that is down may have been stepped back since it announced its build.
 func (c *memberChanges) checkMembersKnow(ctx context.Context, level uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, roster.PresenceLimit)
 	defer cancel()

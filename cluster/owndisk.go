@@ -43,8 +43,7 @@ type space struct {
 	lost bool   // its files are gone or replaced; free and low then mean nothing
 }
 
-// lostSpace is the free space by which a node says that it has lost its files. It also says that it is low, so a leader
-// before 0.10.0 takes it for full.
+// lostSpace is the free space by which a node says that it has lost its files.
 const lostSpace = math.MaxUint64
 
 // fits reports whether a node can store more.

@@ -113,8 +113,7 @@ func (r *reader) catchUp(ctx context.Context, method byte, check func(context.Co
 	if err != nil {
 		return &Error{Reason: NoLeader, Err: err}
 	}
-	// The leader lacks a committed entry. One of level 1 may just not have applied it yet.
-	if index < own.Index && own.Level >= fsm.Level2 {
+	if index < own.Index { // the leader lacks a committed entry
 		return &Error{Reason: NotReady, Err: r.forked(index + 1)}
 	}
 	if err := r.awaitApplied(ctx, index); err != nil {

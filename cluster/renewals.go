@@ -21,7 +21,7 @@ const (
 )
 
 // reportSpacing is the time between two entries that only renew reports. Nothing waits for those, and an idle fleet
-// would otherwise cost a sync for each. The clients of 0.6.0 send a copy after 225 ms at the earliest.
+// would otherwise cost a sync for each. It must stay well below the time after which a client sends a copy.
 const reportSpacing = 100 * time.Millisecond
 
 // renewalGroup is the renewals that share one log entry.

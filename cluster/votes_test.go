@@ -44,8 +44,7 @@ func (net *simNet) restartWith(name string, stable raft.StableStore) {
 	time.Sleep(10 * time.Millisecond)
 }
 
-// If this fails, a crash in the middle of a vote lets a candidate without the acknowledged writes lead. The
-// test looks at the disk too, because an earlier release may be the next to read it.
+// If this fails, a crash in the middle of a vote lets a candidate without the acknowledged writes lead.
 func TestCrashInMidVote(t *testing.T) {
 	runStory(t, func(w *simWorld, net *simNet) bool {
 		a, voter, b := w.settledCluster()
@@ -61,9 +60,6 @@ func TestCrashInMidVote(t *testing.T) {
 		}
 		if stored, _ := disk.GetUint64([]byte("LastVoteTerm")); stored != term {
 			t.Errorf("the disk has a vote of term %d, want %d", stored, term)
-		}
-		if stored, _ := disk.Get([]byte("LastVoteCand")); string(stored) != "nobody" {
-			t.Errorf("an earlier release would repeat the vote for %q", stored)
 		}
 		net.restartWith(voter, disk)
 		if later.askForVote(voter, term, last) {

@@ -31,8 +31,8 @@ func markOf(entry *raft.Log) mark {
 	return m
 }
 
-// A mark travels in the field Leader of a call, which Raft ignores if the header has an address. Earlier releases
-// send that address there, and none begins with 0.
+// A mark travels in the field Leader of a call, which Raft ignores if the header has an address. Raft itself
+// puts that address there, and none begins with 0.
 //
 //	| 0 | index, 8 bytes | term, 8 bytes | sum, 4 bytes |
 func (m mark) encode() []byte {

@@ -1,7 +1,6 @@
 package raftfix
 
 import (
-	"bytes"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -26,7 +25,7 @@ const writesPerVote = 2
 // Raft also knows the candidate only by address, and nodes may swap their addresses.
 //
 // So a stored vote counts as given to nobody: the node grants no other in that term. Raft only asks once in a
-// term anyway. The disk says the same, because an earlier release may be the next to read it.
+// term anyway.
 //
 // Only Raft's main loop reads and writes votes.
 type guardedStable struct {
@@ -56,22 +55,10 @@ func (s *guardedStable) SetUint64(key []byte, value uint64) error {
 	}
 	s.node.ballot.Store(&ballot{term: value})
 	defer func() { s.node.ballot.Store(&ballot{value, time.Now()}) }()
-	if string(key) == keyVoteTerm {
-		if err := s.storeNobody(); err != nil {
-			return err
-		}
-	}
 	began := s.node.timers.now()
 	err := s.StableStore.SetUint64(key, value)
 	s.node.timers.noteCost(votePart{}, began, writesPerVote)
 	return err
-}
-
-func (s *guardedStable) storeNobody() error {
-	if stored, err := s.StableStore.Get([]byte(keyVoteCandidate)); err == nil && bytes.Equal(stored, nobody) {
-		return nil
-	}
-	return s.StableStore.Set([]byte(keyVoteCandidate), nobody)
 }
 
 // Set implements raft.StableStore.

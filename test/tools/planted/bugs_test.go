@@ -209,7 +209,7 @@ var bugs = []bug{
 	},
 	{
 		what: "old files: a replica serves lost writes that are in its snapshot",
-		file: "cluster/read.go", old: "if index < own.Index && own.Level >= fsm.Level2 {", new: "if own == nil {",
+		file: "cluster/read.go", old: "if index < own.Index {", new: "if own == nil {",
 	},
 	{
 		what: "an old copy of a node replaces the original while all nodes move",
