@@ -41,7 +41,7 @@ func newEtcd(o *options) (*etcd, error) {
 }
 
 func (s *etcd) start(ctx context.Context) error {
-	return s.startAll(func() error { return s.poke(ctx, []int{0, 1, 2}) })
+	return s.startAll(ctx, func(ctx context.Context) error { return s.poke(ctx, []int{0, 1, 2}) })
 }
 
 func (s *etcd) stop() {

@@ -20,7 +20,9 @@ func failover(ctx context.Context, s store) (time.Duration, error) {
 			others = append(others, i)
 		}
 	}
-	write := func() error { return nextWrite(ctx, s, others) }
+	write := func() error {
+		return overlap(ctx, 20*time.Millisecond, func(ctx context.Context) error { return s.poke(ctx, others) })
+	}
 	if ours, ok := s.(*fencekv); ok { // one call, so that the client's own pauses count
 		c, err := client.New(ours.config)
 		if err != nil {
@@ -51,31 +53,4 @@ func failover(ctx context.Context, s store) (time.Duration, error) {
 		}
 	}
 	return took, nil
-}
-
-// nextWrite sends a write to every member every 20 ms, each try for itself, so that
-// the store's way of waiting for a leader doesn't hide how soon there is one.
-func nextWrite(ctx context.Context, s store, members []int) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	worked := make(chan struct{}, 1)
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		select {
-		case <-worked:
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-tick.C:
-			go func() {
-				if s.poke(ctx, members) == nil {
-					select {
-					case worked <- struct{}{}:
-					default:
-					}
-				}
-			}()
-		}
-	}
 }

@@ -80,7 +80,7 @@ func startFencekv(ctx context.Context, o *options, extra ...string) (*fencekv, e
 
 func (s *fencekv) start(ctx context.Context) error {
 	voters := []int{0, 1, 2}[:len(s.http)]
-	return s.startAll(func() error { return s.poke(ctx, voters) })
+	return s.startAll(ctx, func(ctx context.Context) error { return s.poke(ctx, voters) })
 }
 
 func (s *fencekv) get(ctx context.Context, url string, into any) error {

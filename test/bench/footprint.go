@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"slices"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/prometheus/procfs"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/load"
@@ -27,8 +29,8 @@ const (
 	footprintRate = 800 // puts a second
 	plainCallers  = 64  // each has a connection
 
-	restBeforeRestart = time.Minute
-	afterRestart      = 3 * time.Second // two nodes are enough for a write, so the third may still be starting
+	restarts     = 5
+	afterRestart = time.Second // two nodes are enough for a write, so the third may still be starting
 )
 
 // footprintFill is a way to write the keys. It decides what a store remembers beside them.
@@ -36,10 +38,13 @@ type footprintFill struct {
 	name    string // for -fills
 	label   string
 	batch   int64 // keys in a call
+	size    int   // bytes of a value; 0 for footprintSize
 	callers int
 	fenced  bool // also the later puts
 	via     sender
 }
+
+func (f footprintFill) valueSize() int { return cmp.Or(f.size, footprintSize) }
 
 // sender says how fencekv gets the writes. etcd always gets them from its Go client.
 type sender int
@@ -75,12 +80,12 @@ var footprintSteps = []struct {
 		"peak MB of the largest node meanwhile",
 	}, (*footprintRun).measureFill},
 	{[]string{fmt.Sprintf("resident MB of the largest node, %s after filling", footprintRest)}, (*footprintRun).rest},
-	{[]string{fmt.Sprintf("the same with %d puts a second", footprintRate)}, (*footprintRun).overwrite},
+	{[]string{fmt.Sprintf("the same with %d puts a second", footprintRate), "p99 ms of those puts"}, (*footprintRun).overwrite},
 	{[]string{
-		"ms from `kill -9` and restart of all nodes to the next write, after a minute's rest",
-		"ms of all nodes' processor time until that write",
-		fmt.Sprintf("the same until %s later", afterRestart),
-		"peak MB of the largest node in that restart",
+		fmt.Sprintf("ms from a restart of all nodes after `kill -9` under that load to the next write, worst of %d", restarts),
+		"the same, median",
+		"ms of all nodes' processor time until that write, worst",
+		"peak MB of the largest node in those restarts",
 	}, (*footprintRun).restart},
 }
 
@@ -164,63 +169,82 @@ func (r *footprintRun) fill(ctx context.Context, how footprintFill) error {
 }
 
 func (r *footprintRun) rest(ctx context.Context) ([]float64, error) {
-	if err := restFor(ctx, footprintRest); err != nil {
+	if err := sleep(ctx, footprintRest); err != nil {
 		return nil, err
 	}
 	megabytes, err := largestResident(r.store)
 	return []float64{megabytes}, err
 }
 
-// overwrite returns the median of the second half of the run, because memory rises and falls with
+// overwrite returns the median memory of the second half of the run, because it rises and falls with
 // each garbage collection.
 func (r *footprintRun) overwrite(ctx context.Context) ([]float64, error) {
 	const parts = 10
-	w := work{clients: usualInFlight, rate: footprintRate, duration: r.duration / parts, keys: min(r.keys, cmp.Or(r.written, r.keys))}
 	samples := make([]float64, parts)
-	for i := range samples {
-		err := checkComplete(w.loop(ctx, func(ctx context.Context, _ int, key string) error { return r.put(ctx, key) }))
+	var sampler errgroup.Group
+	sampler.Go(func() (err error) {
+		for i := 0; i < parts && err == nil; i++ {
+			if err = sleep(ctx, r.duration/parts); err == nil {
+				samples[i], err = largestResident(r.store)
+			}
+		}
+		return err
+	})
+	found, err := r.steadyPuts(r.duration).loop(ctx, func(ctx context.Context, _ int, key string) error { return r.put(ctx, key) })
+	err = errors.Join(checkComplete(found, err), sampler.Wait())
+	return []float64{median(samples[parts/2:]), found.P99}, err
+}
+
+func (r *footprintRun) steadyPuts(d time.Duration) work {
+	return work{clients: usualInFlight, rate: footprintRate, duration: d, keys: min(r.keys, cmp.Or(r.written, r.keys))}
+}
+
+// restart kills the store at random moments, because a start depends on the distance from the newest snapshot.
+func (r *footprintRun) restart(ctx context.Context) ([]float64, error) {
+	var times, cpus, peaks []float64
+	for range restarts {
+		if err := r.killAfter(ctx, r.duration/5+rand.N(r.duration*4/5)); err != nil {
+			return nil, err
+		}
+		begin := time.Now()
+		if err := r.store.start(ctx); err != nil {
+			return nil, err
+		}
+		took := time.Since(begin)
+		atWrite, err := usageOf(r.store.processes())
 		if err != nil {
 			return nil, err
 		}
-		if samples[i], err = largestResident(r.store); err != nil {
+		if err := sleep(ctx, afterRestart); err != nil {
 			return nil, err
 		}
+		peak, err := largestPeak(r.store)
+		if err != nil {
+			return nil, err
+		}
+		fmt.Fprintf(os.Stderr, "%s: restarted in %.0f ms, with %.0f ms of processor time and %.0f MB\n", r.store.name(), millis(took), millis(atWrite.cpu), peak)
+		times, cpus, peaks = append(times, millis(took)), append(cpus, millis(atWrite.cpu)), append(peaks, peak)
 	}
-	return []float64{median(samples[parts/2:])}, nil
+	return []float64{slices.Max(times), median(times), slices.Max(cpus), slices.Max(peaks)}, nil
 }
 
-func (r *footprintRun) restart(ctx context.Context) ([]float64, error) {
-	if err := restFor(ctx, restBeforeRestart); err != nil {
-		return nil, err
+// killAfter kills all nodes when the steady puts have run for d.
+func (r *footprintRun) killAfter(ctx context.Context, d time.Duration) error {
+	if err := await(time.Minute, func() error { return r.put(ctx, "bench/0") }); err != nil { // until it has reconnected
+		return err
 	}
-	r.store.stop()
-	begin := time.Now()
-	if err := r.store.start(ctx); err != nil {
-		return nil, err
+	loaded, stop := context.WithCancel(ctx)
+	defer stop()
+	kill := time.AfterFunc(d, func() {
+		r.store.stop()
+		stop()
+	})
+	defer kill.Stop()
+	found, _ := r.steadyPuts(time.Hour).loop(loaded, func(_ context.Context, _ int, key string) error { return r.put(loaded, key) })
+	if due := footprintRate * d.Seconds(); float64(found.Operations) < 0.9*due {
+		fmt.Fprintf(os.Stderr, "only %d of %.0f puts succeeded before the kill\n", found.Operations, due)
 	}
-	took := time.Since(begin)
-	atWrite, err := usageOf(r.store.processes())
-	if err != nil {
-		return nil, err
-	}
-	if err := restFor(ctx, afterRestart); err != nil {
-		return nil, err
-	}
-	later, err := usageOf(r.store.processes())
-	if err != nil {
-		return nil, err
-	}
-	peak, err := largestPeak(r.store)
-	return []float64{millis(took), millis(atWrite.cpu), millis(later.cpu), peak}, err
-}
-
-func restFor(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
+	return ctx.Err()
 }
 
 // largestPeak returns the most memory that any node of s has had since its start.
@@ -253,7 +277,7 @@ func checkComplete(r result, err error) error {
 // plainStore can be used without request records, each of which would be a second key in etcd's memory.
 type plainStore interface {
 	store
-	// putter connects to the store. The result works until ctx ends or the store stops.
+	// putter connects to the store. The result works until ctx ends, also after a restart.
 	// If how.fenced is set, it checks a fence with each single put.
 	putter(ctx context.Context, how footprintFill) (putFunc, error)
 }
@@ -276,43 +300,48 @@ func (s *fencekv) putter(ctx context.Context, how footprintFill) (putFunc, error
 			return nil, err
 		}
 		if how.via == likeCurl {
-			return s.curlPutter(ctx, lease.Token())
+			return s.curlPutter(ctx, lease.Token(), how.valueSize())
 		}
 		fence = append(fence, lease.Fence())
 	}
 	return func(ctx context.Context, keys ...string) error {
 		if len(keys) == 1 {
-			_, err := c.Put(ctx, keys[0], load.RandomValue(footprintSize), fence...)
+			_, err := c.Put(ctx, keys[0], load.RandomValue(how.valueSize()), fence...)
 			return err
 		}
 		var ops []client.Op
 		for _, key := range keys {
-			ops = append(ops, client.PutOp(key, load.RandomValue(footprintSize), client.Condition{}))
+			ops = append(ops, client.PutOp(key, load.RandomValue(how.valueSize()), client.Condition{}))
 		}
 		_, err := c.Txn(ctx, "bench/", ops)
 		return err
 	}, nil
 }
 
-func (s *fencekv) curlPutter(ctx context.Context, token uint64) (putFunc, error) {
+func (s *fencekv) curlPutter(ctx context.Context, token uint64, size int) (putFunc, error) {
 	leader, err := s.leaderURL(ctx)
 	transport := &http.Transport{MaxIdleConnsPerHost: usualInFlight}
 	context.AfterFunc(ctx, transport.CloseIdleConnections)
 	l := &plainLoad{
-		work: work{size: footprintSize, route: route{noID: true}}, clients: []*http.Client{{Transport: transport}},
+		work: work{size: size, route: route{noID: true}}, clients: []*http.Client{{Transport: transport}},
 		keysURL: leader + wire.RouteKV + "/", token: strconv.FormatUint(token, 10),
 	}
 	return func(ctx context.Context, keys ...string) error { return l.put(ctx, 0, keys[0]) }, err
 }
 
 func (s *etcd) putter(ctx context.Context, how footprintFill) (putFunc, error) {
-	clients, err := s.clientsFor(ctx, route{})
+	leader, _, err := s.leader(ctx)
 	if err != nil {
 		return nil, err
 	}
+	c, err := s.connect(s.endpoints[slices.Index(s.members, leader)])
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { c.Close() })
 	var fence []clientv3.Cmp
 	if how.fenced {
-		if _, err := clients[0].Put(ctx, fenceKey, fenceToken); err != nil {
+		if _, err := c.Put(ctx, fenceKey, fenceToken); err != nil {
 			return nil, err
 		}
 		fence = append(fence, clientv3.Compare(clientv3.Value(fenceKey), "=", fenceToken))
@@ -320,13 +349,13 @@ func (s *etcd) putter(ctx context.Context, how footprintFill) (putFunc, error) {
 	return func(ctx context.Context, keys ...string) error {
 		var ops []clientv3.Op
 		for _, key := range keys {
-			ops = append(ops, clientv3.OpPut(key, string(load.RandomValue(footprintSize))))
+			ops = append(ops, clientv3.OpPut(key, string(load.RandomValue(how.valueSize()))))
 		}
 		op := ops[0]
 		if len(ops) > 1 || how.fenced {
 			op = clientv3.OpTxn(fence, ops, nil)
 		}
-		answer, err := clients[0].Do(ctx, op)
+		answer, err := c.Do(ctx, op)
 		if err == nil && how.fenced && !answer.Txn().Succeeded {
 			return errors.New("refused")
 		}

@@ -67,7 +67,7 @@ func (g *gapCluster) writeLarge(ctx context.Context, rate float64, during func(c
 
 // writeAtRate is writeLarge at the rate of -rate. By default it leaves two thirds of a slow disk to the snapshots.
 func (g *gapCluster) writeAtRate(ctx context.Context, during func(context.Context) error) error {
-	rate := 200.0
+	rate := float64(largeRate)
 	if bandwidth := g.options.gaps.bandwidth; bandwidth > 0 {
 		rate = min(rate, float64(bandwidth)*1e6/3/largeValue)
 	}

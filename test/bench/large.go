@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"syscall"
@@ -9,8 +10,44 @@ import (
 
 const (
 	largeValue = 64 << 10
-	keptValues = 9 // of a key, by default
+	keptValues = 9   // of a key, by default
+	largeRate  = 200 // writes a second
 )
+
+// large measures how long steady writes of 64 KiB wait in a store that has the size of -megabytes.
+func large(ctx context.Context, o *options) error {
+	w := o.largeWrites()
+	w.prefix, w.rate, w.clients, w.duration = "bench", cmp.Or(o.rate, largeRate), usualInFlight, o.duration
+	c := lineup{
+		title:  fmt.Sprintf("%.0f fenced writes of 64 KiB a second", w.rate),
+		labels: []string{"median ms", "p99 ms", "longest ms", "µs of all nodes' processor time for each"},
+	}
+	return c.publish(ctx, o, "large", func(s store, found figures) error {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		put, err := s.(plainStore).putter(ctx, footprintFill{size: largeValue, fenced: true})
+		if err != nil {
+			return err
+		}
+		write := func(ctx context.Context, _ int, key string) error { return put(ctx, key) }
+		fill := work{clients: 16, duration: time.Hour, count: keptValues * w.keys, keys: w.keys, inOrder: true}
+		if err := checkComplete(fill.loop(ctx, write)); err != nil {
+			return err
+		}
+		if err := settle(ctx, s); err != nil {
+			return err
+		}
+		var r result
+		cpu, err := cpuDuring(s, func() error {
+			r, err = w.loop(ctx, write)
+			return checkComplete(r, err)
+		})
+		for i, figure := range []float64{r.P50, r.P99, r.Max, 1000 * cpu / float64(r.Operations)} {
+			found[c.labels[i]] = append(found[c.labels[i]], figure)
+		}
+		return err
+	})
+}
 
 // largeWrites returns writes of 64 KiB to so many keys that their kept values have the size of -megabytes.
 // So a full store keeps its size.

@@ -7,7 +7,8 @@
 //	bench gaps        how long small writes and renewals wait for snapshots, backups and restores
 //	bench fleet       what a failover and a restart do under 1,000 separate clients
 //	bench restart     the memory of a large store, and its restart after kill -9
-//	bench footprint   memory and a restart, beside etcd
+//	bench footprint   memory and restarts under load, beside etcd
+//	bench large       how long steady writes of 64 KiB wait, beside etcd
 //	bench commands    the processor time of get, put and list, beside the etcdctl in PATH
 //	bench idle        the processor time of a cluster without callers, beside etcd
 //	bench import      what a tree schema costs an import and a batch
@@ -80,10 +81,10 @@ func run(ctx context.Context, args []string) error {
 	}
 	commands := map[string]func(context.Context, *options) error{
 		"peers": peers, "protection": protection, "overload": overloads, "gaps": gaps, "fleet": fleets,
-		"restart": restart, "footprint": footprint, "commands": commandLine, "idle": idle, "import": imports,
+		"restart": restart, "footprint": footprint, "large": large, "commands": commandLine, "idle": idle, "import": imports,
 	}
 	if len(args) == 0 || commands[args[0]] == nil {
-		return errors.New("which of peers, protection, overload, gaps, fleet, restart, footprint, commands, idle, import?")
+		return errors.New("which of peers, protection, overload, gaps, fleet, restart, footprint, large, commands, idle, import?")
 	}
 	o := options{peers: peerNames, callers: []int{1, 64}, duration: 5 * time.Second, keys: 1_000_000, rounds: 3}
 	if args[0] == "peers" {
@@ -98,6 +99,9 @@ func run(ctx context.Context, args []string) error {
 	if args[0] == "import" {
 		o.keys = importedKeys
 	}
+	if args[0] == "large" {
+		o.duration = 30 * time.Second // each node takes a snapshot in that time
+	}
 	if args[0] == "idle" {
 		o.duration = 20 * time.Second
 	}
@@ -109,9 +113,9 @@ func run(ctx context.Context, args []string) error {
 	}
 	f := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	f.StringVar(&o.fencekv, "fencekv", "../../bin/fencekv", "`binary` under measurement")
-	f.StringVar(&o.before, "before", "", "another fencekv `binary` for peers, footprint, commands, idle and import to compare with")
+	f.StringVar(&o.before, "before", "", "another fencekv `binary` for peers, footprint, large, commands, idle and import to compare with")
 	f.Func("beside", "`list` of other builds for gaps and fleet: releases, binaries, or none\n(default: 0.10.0 for gaps)", o.setBeside)
-	f.Int64Var(&o.megabytes, "megabytes", 230, "`size` of the store in gaps")
+	f.Int64Var(&o.megabytes, "megabytes", 230, "`size` of the store in gaps and large")
 	f.StringVar(&o.python, "python", "/usr/bin/python3", "`binary` that can import etcd3, for etcd's side of the rows of Python")
 	f.StringVar(&o.etcd, "etcd", "../../bin/etcd", "`binary` to compare with")
 	f.StringVar(&o.profiles, "profiles", "", "`directory` for a CPU profile of fencekv's leader in each run of peers and protection,\nand for profiles of all nodes in each phase of a fleet")
@@ -124,7 +128,7 @@ func run(ctx context.Context, args []string) error {
 	f.Func("fills", "`list` of the ways in which footprint fills a store: transactions, writes, http, curl", o.setList(&o.fills, footprintFillNames()))
 	f.Func("settings", "`list` of the settings of peers: zones, loopback\n(default: both, and loopback gets half of -duration)",
 		o.setList(&o.settings, settingNames()))
-	f.Float64Var(&o.rate, "rate", 0, "large `writes` a second in gaps (default: 200, or a third of -bandwidth if that is less)")
+	f.Float64Var(&o.rate, "rate", 0, "large `writes` a second in gaps and large (default: 200, or a third of -bandwidth if that is less)")
 	f.Func("rows", "`list` of the rows of peers: "+strings.Join(rowNames(), ", "), o.setList(&o.rows, rowNames()))
 	f.Func("peers", "`list` of the stores to compare with: etcd or none", o.setList(&o.peers, append(peerNames, "none")))
 	f.Func("callers", "`list` of the numbers of callers for peers and protection, such as 1,64", o.setCallers)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -37,13 +38,13 @@ func (t *trio) stop() {
 }
 
 // startAll starts the members and waits until poke has written through one.
-func (t *trio) startAll(poke func() error) error {
+func (t *trio) startAll(ctx context.Context, poke func(context.Context) error) error {
 	for _, m := range t.members {
 		if err := m.Start(); err != nil {
 			return err
 		}
 	}
-	if err := await(2*time.Minute, poke); err != nil {
+	if err := overlap(ctx, 50*time.Millisecond, poke); err != nil {
 		return fmt.Errorf("%s: %w\n%s", t.label, err, t.members[0].LogEnd())
 	}
 	return nil
@@ -86,6 +87,32 @@ func await(limit time.Duration, try func() error) error {
 		}
 		if time.Now().After(end) {
 			return fmt.Errorf("after %s: %w", limit, err)
+		}
+	}
+}
+
+// overlap begins a try at each interval, until one succeeds. No try waits for the one before, so a
+// client's timeouts and pauses don't hide how soon a store is back.
+func overlap(ctx context.Context, interval time.Duration, try func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	results := make(chan error)
+	var last error
+	for tick := time.Tick(interval); ; {
+		select {
+		case last = <-results:
+			if last == nil {
+				return nil
+			}
+		case <-ctx.Done():
+			return errors.Join(ctx.Err(), last)
+		case <-tick:
+			go func() {
+				select {
+				case results <- try(ctx):
+				case <-ctx.Done():
+				}
+			}()
 		}
 	}
 }
