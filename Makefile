@@ -108,7 +108,7 @@ chaos: ## workers on a cluster in which everything fails, for DURATION, with fau
 	mkdir -p bin/chaos
 	$(GO) test ./test/fault -run AllFaults -count=1 -v -timeout 0 -args -results $(CURDIR)/bin/chaos -duration $(or $(DURATION),10m) -seed $(or $(SEED),0) $(if $(PLAIN),,-encrypted) -max-requests $(or $(MAX_REQUESTS),0)
 
-bench: $(if $(NAME),build) $(if $(filter fleet,$(NAME)),bin/etcd bin/fencekv-fleet) $(if $(filter footprint commands idle,$(NAME)),bin/etcd) ## micro-benchmarks, or NAME=protection, overload, gaps, fleet, restart, footprint, commands, idle or import; writes to bin/bench/
+bench: $(if $(NAME),build) $(if $(filter fleet,$(NAME)),bin/etcd bin/fencekv-fleet) $(if $(filter footprint large commands idle,$(NAME)),bin/etcd) ## micro-benchmarks, or NAME=protection, overload, gaps, fleet, restart, footprint, large, commands, idle or import; writes to bin/bench/
 	$(if $(NAME),$(call measure,$(NAME)),$(GO) test -run '^$$' -bench . -count $(or $(BENCHCOUNT),6) -timeout 60m ./fsm ./snapshot ./httpapi/...)
 
 bench-peers: build bin/etcd ## fencekv against etcd between zones and on loopback; writes to bin/bench/

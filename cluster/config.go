@@ -65,7 +65,7 @@ type Config struct {
 	CheckStored func(*fsm.State) error
 
 	RTT              time.Duration // unit of Raft's timeouts: heartbeat and election 50, lease 25
-	SnapshotEntries  uint64        // least number of log entries between snapshots
+	SnapshotEntries  uint64        // log entries after which a small store takes a snapshot under any load
 	SnapshotInterval time.Duration // how often to see whether a snapshot is due
 
 	// OnReplayed is called once, when the node has built its state from its snapshot and log, or has

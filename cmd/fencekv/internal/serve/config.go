@@ -94,7 +94,7 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.DurationVar(&c.node.RTT, "raft-rtt", node.RTT, "unit of time between nodes; a leader is replaced after 50 of them without a heartbeat")
 	f.DurationVar(&c.stopWait, "stop-wait", 0, "how long the node keeps serving after SIGTERM while the others have no majority without it (default: it stops at once)")
 	f.DurationVar(&c.node.SnapshotInterval, "snapshot-interval", node.SnapshotInterval, "how often to check whether a snapshot is due")
-	f.Uint64Var(&c.node.SnapshotEntries, "snapshot-entries", node.SnapshotEntries, "least `number` of log entries between snapshots of a busy node")
+	f.Uint64Var(&c.node.SnapshotEntries, "snapshot-entries", node.SnapshotEntries, "`number` of log entries after which a small store takes a snapshot under any load")
 	f.Var(newSizeFlag(&c.node.StorageLow, 128<<20), "storage-low", "free `bytes` on disk below which the node counts as full; 0 for no mark")
 	f.StringVar(&c.node.Backups.Dir, "backup-dir", "", "`directory` for automatic backups (default: none)")
 	f.DurationVar(&c.node.Backups.Interval, "backup-interval", node.Backups.Interval, "time between automatic backups, at least 1s")
