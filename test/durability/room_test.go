@@ -15,8 +15,9 @@ import (
 
 const largeValue = 256 << 10
 
-// lowMark is below the size of a snapshot.
-var lowMark = []string{"--storage-low", "32MiB"}
+// lowMark is below the size of a snapshot. With so many entries, a node takes its first snapshot after 64 MiB of log,
+// and no smaller one before it.
+var lowMark = []string{"--storage-low", "32MiB", "--snapshot-entries", "100000000"}
 
 // writeLarge writes so many megabytes that can't be compressed, to the same keys at each call. It waits while
 // the store may not grow.
