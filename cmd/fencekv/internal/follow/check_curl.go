@@ -20,7 +20,8 @@ var (
 
 	// curlCall matches curl where a command begins. Its group has the arguments and redirections.
 	curlCall = lazy.Regexp(`(?:^|[;&|(])\s*` +
-		`(?:(?:[!{]|if|elif|while|until|then|else|do|exec|command|env|timeout|nice|sudo|xargs|(?:-[^vV]|\d|\w+=)[^\s;&|]*)\s+)*` +
+		`(?:(?:[!{]|if|elif|while|until|then|else|do|exec|command|env|time|timeout|nice|nohup|sudo|xargs|` +
+		`(?:-[^vV\s](?:\s+[^\s-])?|\d|\w+=)[^\s;&|]*)\s+)*` + // their options may have a value
 		`(?:[\w./${}~-]*/)?curl(\s(?:[<>]&|[^;&|()])+)`)
 
 	discardsResponse = lazy.Regexp(`(-[[:alpha:]]*o|--output|>)\s*(/dev/\w+|-\s)|\d?>&\d|2>`)
