@@ -2658,8 +2658,7 @@ components:
       description: >-
         `true` gives this write to all consumers at once, past canaries and stages. It spreads no
         other write. It needs the right `rollout` on the folders of its keys, and cluster level 3. An
-        acquire accepts it only with a `key` that has no lasting value. The response then has `now`,
-        unless the node is older than release 0.13.0 and has ignored the header.
+        acquire accepts it only with a `key` that has no lasting value. The response then has `now`.
       schema: {type: boolean}
     ChangeReason:
       name: Change-Reason
@@ -4218,7 +4217,7 @@ components:
         obstacle: {type: string, description: Why a rollout in stages can't begin.}
         failure: {type: string, description: Why the open stage can't succeed.}
         retained: {type: boolean, description: "The prefix has a retention, so the store keeps its previous values."}
-        leaderSteers: {type: boolean, description: "False if the leader runs release 0.12.0, which leaves each rollout to its pipeline."}
+        leaderSteers: {type: boolean, description: "Always true."}
         consumers: {type: integer, format: int64, description: To which the change may make a difference.}
         admitted: {type: integer, format: int64, description: Of those.}
         healthy: {type: integer, format: int64, description: Of those that are admitted.}

@@ -14,7 +14,7 @@ type Receipt struct {
 	ClockMs   int64   `json:"clockMs"`
 	At        string  `json:"at,omitempty"`
 	Node      string  `json:"node"`
-	Now       bool    `json:"now,omitempty"` // the write is urgent, see HeaderNow. An older node ignores that header
+	Now       bool    `json:"now,omitempty"` // the write is urgent, see HeaderNow
 }
 
 // Written answers a put or delete.

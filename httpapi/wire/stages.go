@@ -25,7 +25,7 @@ type Tried struct {
 	Held     []uint64 `json:"held,omitempty"`
 }
 
-// StageEach is the size of a stage that has one consumer of each service. It needs cluster level 5.
+// StageEach is the size of a stage that has one consumer of each service.
 const StageEach = "each"
 
 // Stage says how far a rollout in stages has come.
@@ -55,7 +55,7 @@ type StageProgress struct {
 	More    int64  `json:"more"`
 	Through uint64 `json:"through"`
 
-	Services *StageServices `json:"services,omitempty"` // nil below cluster level 5
+	Services *StageServices `json:"services,omitempty"`
 
 	NoCanary    int64  `json:"noCanary,omitempty"`    // services of which the full stage has no consumer
 	NoCanaryFor string `json:"noCanaryFor,omitempty"` // name of a consumer of one of them
@@ -71,7 +71,7 @@ type StageProgress struct {
 	HoldsOnlySick bool `json:"holdsOnlySick,omitempty"`
 
 	Untried *UntriedKeys `json:"untried,omitempty"` // nil if there are none, or consumers are still held back
-	Trials  *Trials      `json:"trials,omitempty"`  // nil below cluster level 6
+	Trials  *Trials      `json:"trials,omitempty"` 
 
 	Audience *Audience `json:"audience,omitempty"` // nil without an unfinished rollout
 
@@ -144,7 +144,7 @@ type Survivors struct {
 	// Processes counts all that have had the change, also those that have ended.
 	Processes int64 `json:"processes,omitempty"`
 
-	// Healthy says when its processes were healthy with the change, the earliest first. Nodes before 0.13.0 don't say.
+	// Healthy says when its processes were healthy with the change, the earliest first.
 	Healthy []HealthySpan `json:"healthy,omitempty"`
 	// AddsUp says that its processes live about as long as without the change. The spans then don't overlap, and their
 	// sum counts. Otherwise the change may be what stops them, so a single span must last for the bake.

@@ -61,7 +61,7 @@ func (d *download) try(ctx context.Context, c *cli.Caller) error {
 	stall := time.AfterFunc(patience, func() { cancel(errStalled) })
 	defer stall.Stop()
 	sink := func(body io.Reader, announced []string) (err error) {
-		stall.Stop() // an older node must be asked for its key
+		stall.Stop()
 		if d.recipients, err = d.encryption.choose(announced); err != nil {
 			return err
 		}

@@ -64,7 +64,7 @@ func (o *Order) AcceptRead(t *client.Tree) *client.Tree {
 }
 
 // fromAnotherStore reports whether t, which was read after earlier, can't come from the same store.
-// Older nodes and caches name no store, but the revision of a store never goes back.
+// Old caches name no store, but the revision of a store never goes back.
 func fromAnotherStore(t, earlier *client.Tree) bool {
 	return t.Revision < earlier.Revision || t.StoreID != earlier.StoreID && t.StoreID != "" && earlier.StoreID != ""
 }
