@@ -71,7 +71,7 @@ type StageProgress struct {
 	HoldsOnlySick bool `json:"holdsOnlySick,omitempty"`
 
 	Untried *UntriedKeys `json:"untried,omitempty"` // nil if there are none, or consumers are still held back
-	Trials  *Trials      `json:"trials,omitempty"` 
+	Trials  *Trials      `json:"trials,omitempty"`
 
 	Audience *Audience `json:"audience,omitempty"` // nil without an unfinished rollout
 
