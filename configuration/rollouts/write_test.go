@@ -191,6 +191,11 @@ func TestWriteProgressNamesWhomItMisses(t *testing.T) {
 			steps: two + "put cfg/web/a=it; refused web1; put cfg/web/a=old --rollback; healthy web1 web2",
 			want:  replaced + "0 of the 2 consumers that report have the write.",
 		},
+		"replaced, and the caller may not read the key": {
+			steps: two + "put cfg/web/a=it --now; put cfg/web/a=other --now", reads: "base/",
+			want: "blocked replaced: Another write has replaced the value of a key that you may not read, at revision N. " +
+				"0 of the 2 consumers that report have the write.",
+		},
 		"deleted after one took it": {
 			steps: two + "put cfg/web/a=it --now; healthy web1 web2; put cfg/web/a=; healthy web2",
 			want:  replaced + "1 of the 2 consumers that report has the write.",

@@ -96,9 +96,9 @@ func (w *spread) addUnreached(p *wire.WriteProgress) {
 	for _, k := range w.keys {
 		// A key that nobody follows can change without harm.
 		if v := k.replacedBy; v != nil && w.isFollowed(k) {
-			p.ReplacedBy = &wire.Replacement{Key: k.Key, Revision: v.Revision, At: wire.FormatTime(v.WallMs)}
+			p.ReplacedBy = &wire.Replacement{Revision: v.Revision, At: wire.FormatTime(v.WallMs)}
 			if w.mayRead(k.Key) {
-				p.ReplacedBy.Author, p.ReplacedBy.Person = v.Author, personOf(v)
+				p.ReplacedBy.Key, p.ReplacedBy.Author, p.ReplacedBy.Person = k.Key, v.Author, personOf(v)
 			}
 			return
 		}
@@ -120,7 +120,7 @@ func describeReplacement(r *wire.Replacement) string {
 		return ""
 	}
 	who := cmp.Or(oneLine(r.Person.As(r.Author), maxName), "Another write")
-	return fmt.Sprintf("%s has replaced the value of %s, at revision %d. ", who, r.Key, r.Revision)
+	return fmt.Sprintf("%s has replaced the value of %s, at revision %d. ", who, cmp.Or(r.Key, "a key that you may not read"), r.Revision)
 }
 
 // describeOverrides returns a space and a sentence, or "" if no layer overrides the write.

@@ -4432,9 +4432,9 @@ components:
     Replacement:
       type: object
       description: The write that has given a key another value, or has deleted it.
-      required: [key, revision, at]
+      required: [revision, at]
       properties:
-        key: {type: string}
+        key: {type: string, description: Only if you may read it.}
         revision: {type: integer, format: int64}
         at: {type: string, format: date-time}
         author: {type: string, description: Only if you may read the key.}
@@ -4569,7 +4569,8 @@ components:
             accepts a stuck rollout, `release` a write that waits for its canary, and `force` one
             whose canary fails. An `option` is a way to end the unfinished rollout. It advises
             nothing, and has no text. A `candidate` advises nothing either, and has no `action`. It
-            names the way back for one of the `suspects`: `only` for a rollback, or `revision` for an abort.
+            names the way back for one of the `suspects` or `others`, or for a write whose canary has
+            not passed a check yet: `only` for a rollback, or `revision` for an abort.
           x-extensible-enum: [stuck, failed, cause, undo, keep, release, force, urgent, rerun, wait, caution, inspect, other-rollout, option, candidate]
         text: {type: string, description: "For people. A sentence without its full stop, or the words that introduce the action."}
         cause: {type: integer, format: int64, description: "Which of the response's `causes` it is about, counted from 1."}
