@@ -214,6 +214,29 @@ func TestSicknessIsNoRefusal(t *testing.T) {
 	}
 }
 
+// If this fails, doctor says that no undo is advised, and leaves on-call without the changes to choose from.
+func TestChangesAreListed(t *testing.T) {
+	n := healthy(time.Now())[0]
+	n.Status.AccessControl = false
+	measures(`change_state{prefix="app/",state="refused"} 1`, `refusal_causes{prefix="app/",state="unclear"} 1`)(&n)
+	n.readStatus = func(string) *wire.RolloutStatus {
+		return &wire.RolloutStatus{
+			Causes: []wire.Cause{{Consumers: 3, Suspects: []wire.SuspectChange{
+				{Keys: []string{"app/size"}, At: "first", Author: "kim", Failing: 3},
+				{Keys: []string{"app/log"}, At: "later", Author: "sam", Failing: 1, Working: 2},
+			}}},
+			Advice: []wire.Advice{{Code: wire.AdviceCaution, Text: "No undo is advised"}},
+		}
+	}
+	var c Check
+	checkChanges(&c, &facts{seen: []node{n}, format: shell.Command})
+	const want = `For "app/": app/log changed later by sam (1 failing and 2 working with it). ` +
+		`app/size changed first by kim (3 failing and 0 working with it). No undo is advised.`
+	if got := fmt.Sprint(c.Advice); !strings.Contains(got, want) {
+		t.Errorf("the advice is\n%s\nand lacks\n%s", got, want)
+	}
+}
+
 // If this fails, doctor is silent while a service waits for a canary that has failed, or warns of one that warms up.
 func TestFailedCanaryIsNamed(t *testing.T) {
 	failed := []string{`The canary of "app/" has failed. Consumers that wait with their previous values: 3.`}
