@@ -248,9 +248,12 @@ func silentLeader(t *testing.T, answers int32) (address string, requests *atomic
 		if requests.Add(1) > answers {
 			panic(http.ErrAbortHandler)
 		}
-		for _, line := range []string{"Fencekv-Node: n1", "Cache-Control: no-store, no-transform", "Cross-Origin-Resource-Policy: same-origin", "Fence-Outcome: applied"} {
+		for _, line := range []string{"Fencekv-Node: n1", "Cache-Control: no-store, no-transform", "Fence-Outcome: applied"} {
 			name, text, _ := strings.Cut(line, ": ")
 			w.Header().Set(name, text)
+		}
+		if r.Method != http.MethodPut && r.Method != http.MethodDelete {
+			w.Header().Set("Cross-Origin-Resource-Policy", "same-origin")
 		}
 		w.Header().Set("Content-Type", wire.TypeJSON)
 		io.WriteString(w, `{"clusterId":"c1","term":1,"members":[],"node":"n1"}`)
