@@ -69,12 +69,12 @@ func TestOverriddenKeyIsNoSuspect(t *testing.T) {
 		f.put("cfg/defaults/timeout", "4s")
 		f.put(api.own+"workers", "bad")
 		f.try(api)
-		f.heals(f.pipeline, f.offered(f.pipeline, api.own, api.own+"workers"), map[string]string{api.own + "workers": "1"})
+		f.heals(f.pipeline, f.advice(f.pipeline, api.own, ""), map[string]string{api.own + "workers": "1"})
 
 		// The undo of a change takes all its keys back.
 		f.run("apply - cfg/defaults/ --rollout=false", "{timeout: 5s, log: bad}", 0, "")
 		f.try(api)
-		f.heals(f.pipeline, f.offered(f.pipeline, api.own, "cfg/defaults/log"), map[string]string{"cfg/defaults/timeout": "4s", "cfg/defaults/log": "info"})
+		f.heals(f.pipeline, f.advice(f.pipeline, api.own, ""), map[string]string{"cfg/defaults/timeout": "4s", "cfg/defaults/log": "info"})
 
 		// Without its override, the service sees the default.
 		f.put("cfg/defaults/timeout", "bad")

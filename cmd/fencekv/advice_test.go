@@ -260,10 +260,10 @@ func TestCommandsForSeveralWritesOfAKey(t *testing.T) {
 			f.change(key, value)
 		}
 		commands := f.offered(f.pipeline, "cfg/prod/", key)
-		if len(commands) != 4 {
+		if len(commands) != 3 { // the undo of the repeated value would not get past it
 			f.t.Fatalf("four writes have the commands %q", commands)
 		}
-		f.heals(f.pipeline, commands[2:3], map[string]string{key: "newest"})
+		f.heals(f.pipeline, commands[1:2], map[string]string{key: "newest"})
 	})
 }
 

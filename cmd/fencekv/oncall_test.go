@@ -136,11 +136,11 @@ func TestRefusedEditIsShown(t *testing.T) {
 		_, stop := s.consume()
 		s.run("apply - app/ --rollout", "name: good", 0, "")
 		s.run("put app/name bad --reason hurry", "", 0, "")
-		s.run("rollout status app/ --watch", "", wire.ExitRollout, `(?s)refused: 0 of 1.*(cause|last change) +app/name, written \d+s ago.*: hurry\n.*it doesn't start.*fencekv rollback app/ --only \d+ --addr [^\n]+\n`)
-		s.run("rollout status", "", wire.ExitRollout, `(?s)app/ +refused.*1 consumer fails since a change of app/`)
+		s.run("rollout status app/ --watch", "", wire.ExitRollout, `(?s)refused: 0 of 1.*(cause|last change) +app/name, written \d+s ago.*: hurry .*it doesn't start.*fencekv rollback app/ --only=\d+ --addr [^\n]+\n`)
+		s.run("rollout status", "", wire.ExitRollout, `(?s)app/ +refused.*1 consumer of app/ fails`)
 		s.measures(`change_state{prefix="app/",state="refused"} 1`)
-		s.measures(`refusal_causes{prefix="app/",state="found"} 1`)
-		s.run("rollout abort app/", "", wire.ExitUsage, `(?s)no running or stuck rollout.*fencekv rollback app/ --only \d+ --addr [^\n]+\n`)
+		s.measures(`refusal_causes{prefix="app/",state="unclear"} 1`)
+		s.run("rollout abort app/", "", wire.ExitUsage, `(?s)no running or stuck rollout.*fencekv rollback app/ --only=\d+ --addr [^\n]+\n`)
 
 		stop() // as one does that can't start
 		s.run("rollout status app/", "", wire.ExitRollout, "refused: 0 of 1 consumer healthy, 1 lost")
@@ -151,7 +151,7 @@ func TestRefusedEditIsShown(t *testing.T) {
 	})
 }
 
-// If this fails, a harmless change gets the blame for the bad one before it, and the advice doesn't help.
+// If this fails, a harmless change hides the bad one before it, or the command for that one doesn't help.
 func TestRefusalNamesItsFirstChange(t *testing.T) {
 	inService(t, func(s *service) {
 		s.consume()
@@ -159,7 +159,7 @@ func TestRefusalNamesItsFirstChange(t *testing.T) {
 		time.Sleep(time.Second)
 		s.run("put app/extra 2 --reason harmless", "", 0, "")
 		out, _ := s.runUntil(s.t.Context(), "rollout status app/ --watch", "")
-		advice := regexp.MustCompile(`(?s)\ncause [^\n]*: hurry\n.*fencekv (rollback app/ --only \d+)`).FindStringSubmatch(out)
+		advice := regexp.MustCompile(`(?s)\npossible cause [^\n]*: hurry .*change of app/name [^\n]*fencekv (rollback app/ --only=\d+)`).FindStringSubmatch(out)
 		if advice == nil {
 			s.t.Fatalf("the bad change is not named in:\n%s", out)
 		}

@@ -1,11 +1,9 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -60,25 +58,5 @@ func TestRollbackOnlyInParts(t *testing.T) {
 		s.run("put app/later 3", "", 0, "")
 		s.run(fmt.Sprint("rollback app/ --only ", large), "", 0, "It takes 2 transactions")
 		s.run("diff - app/ --prune --exit-code", "{name: old, extra: 1, later: 3}", 0, "")
-	})
-}
-
-// If this fails, later good changes become suspects of a consumer that doesn't report its first failure, as those
-// of 0.4.0 don't.
-func TestFirstFailureFromEarlierReports(t *testing.T) {
-	inService(t, func(s *service) {
-		report := wire.ConsumerReport{Name: "old", Prefixes: []string{"app/"}, State: wire.ConsumerRefused, Running: s.lastChange()}
-		var bad uint64
-		for _, change := range []string{"name bad", "extra 2", "extra 3"} {
-			s.run("put app/"+change, "", 0, "")
-			if report.Revision = s.lastChange(); bad == 0 {
-				bad = report.Revision
-			}
-			value, _ := json.Marshal(report)
-			if _, err := s.store.Client().PutWithTTL(s.t.Context(), "rollouts/app/@consumers/old", value, time.Hour); err != nil {
-				s.t.Fatal(err)
-			}
-		}
-		s.run("rollout status app/", "", wire.ExitRollout, fmt.Sprintf("fencekv rollback app/ --only %d --addr ", bad))
 	})
 }

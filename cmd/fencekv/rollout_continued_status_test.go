@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/configuration/advice"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -56,10 +57,14 @@ func (c *company) runWithStatus(status func(time.Duration) *wire.RolloutStatus, 
 		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", r.In.Host },
 		ModifyResponse: func(r *http.Response) error {
 			s := status(time.Since(began))
+			unreadable := func(string) *wire.RolloutStatus { return nil }
+			s.Advice = advice.ForStatus(s, unreadable)
 			var response any = s
 			if r.Request.URL.Path == wire.RouteRollouts {
 				tree := wire.FollowedTree{Prefix: s.Prefix, State: s.State, Counts: s.Counts, ContinuedBy: s.Rollout.ContinuedBy}
-				response = wire.Rollouts{Rollouts: []wire.Rollout{*s.Rollout}, Trees: []wire.FollowedTree{tree}, Causes: s.Causes}
+				page := &wire.Rollouts{Rollouts: []wire.Rollout{*s.Rollout}, Trees: []wire.FollowedTree{tree}, Causes: s.Causes}
+				advice.AddToList(page, map[string]*wire.Rollout{s.Prefix: s.Rollout}, unreadable)
+				response = page
 			}
 			body, err := json.Marshal(response)
 			r.Body.Close()
