@@ -80,7 +80,7 @@ func TestOverriddenKeyIsNoSuspect(t *testing.T) {
 		f.put("cfg/defaults/timeout", "bad")
 		f.run("delete "+api.own+"timeout", "", 0, "")
 		f.try(api)
-		f.advisesNone(f.pipeline, api.own, `(?s)possible cause +cfg/prod/api/timeout, deleted .*possible cause +cfg/defaults/timeout, written .*the cause is not known`)
+		f.advice(f.pipeline, api.own, `\ncause +cfg/prod/api/timeout, deleted .*\ncause +cfg/defaults/timeout, written `)
 	})
 }
 

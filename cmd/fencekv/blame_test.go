@@ -123,7 +123,7 @@ var blameStories = map[string]func(*company){
 			c.set("cfg/jobs/", file)
 			live(func(r *client.Reporter, keys *client.Tree) { r.Refused(keys, errors.New("the disk is full")) })
 		}
-		c.fencekv("rollout status cfg/jobs/", "", wire.ExitRollout, "No undo is advised, because the crashes began before")
+		c.fencekv("rollout status cfg/jobs/", "", wire.ExitRollout, "No undo is advised")
 	},
 	"good change after a failed correction": func(c *company) {
 		c.force("cfg/web/b", "refuse-w")

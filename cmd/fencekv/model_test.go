@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/fencekv/fencekv/configuration/advice"
+	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 var (
@@ -202,13 +205,31 @@ func (w *world) hasStill(c *fleetChange) (live bool) {
 	return live
 }
 
-// undoAsAdvised is for a story with only one change that can be to blame.
+// undoAsAdvised follows the advice of a status. Without any, it takes back the listed change that a person would pick.
 func (w *world) undoAsAdvised(viewer string, bad *fleetChange) {
 	v := w.lookAs(viewer, bad.layer)
-	w.followAdvice(viewer, bad.layer)
-	if w.hasStill(bad) {
-		w.check(func() { w.breaks(adviceHeals, "no advice undoes %s: %s", bad.value, v) })
+	if !w.followAdvice(viewer, bad.layer) {
+		for _, c := range v.Causes {
+			for _, s := range c.Suspects {
+				if s.Revision == bad.revision && w.hasStill(bad) {
+					w.takeBack(viewer, s)
+				}
+			}
+		}
 	}
+	if w.hasStill(bad) {
+		w.check(func() { w.breaks(adviceHeals, "the status shows no way to undo %s: %s", bad.value, v) })
+	}
+}
+
+func (w *world) takeBack(viewer string, s wire.SuspectChange) {
+	if r := s.Rollout; r != nil {
+		w.command(viewer, fmt.Sprintf("rollout abort %s --revision %d", r.Prefix, r.Revision))
+	}
+	for _, u := range s.Undo {
+		w.command(viewer, fmt.Sprintf("rollback %s --only=%s", u.Prefix, advice.JoinRevisions(u.Only)))
+	}
+	time.Sleep(delivery)
 }
 
 // If this fails, an incident goes wrong in a way that was seen on real processes, or that a seed has found.

@@ -18,7 +18,7 @@ const maxAdvisedFindings = 5
 
 // checkChanges only warns, because the cluster itself is not at risk.
 func checkChanges(c *Check, f *facts) string {
-	const runStatus = "Run %s. It names the change and the consumers, and says what is safe to undo."
+	const runStatus = "Run %s. It names the consumers, and the changes that they have taken."
 	// The verb in pointer is for the command that shows the prefix.
 	add := func(result Result, pointer, format, prefix string, more ...any) {
 		folder := folderOf(prefix)
