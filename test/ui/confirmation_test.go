@@ -26,7 +26,7 @@ func TestConfirmationIsTrue(t *testing.T) {
 			return func(instance string, isCutOff bool) {
 				revision := commit(t, n.Client, "clock/", "", map[string]string{"tick": "1"})
 				key := "rollouts/secrets/" + layer + "@consumers/" + instance
-				value := fmt.Sprintf(`{"name":%q,"prefixes":[%q,"secrets/%[2]s"],"state":"healthy","revision":%d,"running":%[3]d,"startedMs":1}`,
+				value := fmt.Sprintf(`{"name":%q,"prefixes":[%q,"secrets/%[2]s"],"state":"healthy","revision":%d,"running":%[3]d,"startedMs":1,"stages":true}`,
 					instance, layer, revision)
 				switch {
 				case isCutOff:

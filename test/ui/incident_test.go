@@ -41,7 +41,7 @@ func TestCrashLoop(t *testing.T) {
 	for range 8 {
 		prints("status", `(?s)refused: 0 of 3 consumers.*crashed \d+ times.*take it back: fencekv rollback cfg/web/ --only=`)
 	}
-	prints("fencekv doctor || true", `A consumer of "cfg/web/" doesn't work with its keys`)
+	prints("fencekv doctor || true", `(?s)doesn't work with its keys.*cfg/web/mode\s+changed`)
 	p.press("have crashed")
 	p.see("Crashed ", "exit code 3")
 	p.checkLooks("rollout-crash-loop")

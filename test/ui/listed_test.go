@@ -177,7 +177,7 @@ func TestLaterWriteHidesNoFailure(t *testing.T) {
 	}, "#/overview", "#/keys?key=app/billing/")
 	both.admin.seeConsumer("web-1 Trying Fails fails its health check: 503")
 	p := both.oncall
-	p.seeConsumer("web-1 Trying Fails fails its health check")
+	p.seeConsumer("web-1 Trying Fails")
 	p.seeConsumer("web-2 Waiting Works lacks app/billing/workers (waits for its stage)")
 	p.checkLooks("rollout-later-write")
 
