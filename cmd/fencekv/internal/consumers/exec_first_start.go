@@ -39,7 +39,7 @@ func (r *rollout) endFirstStart(timeout error) {
 	r.firstStart.check.stop()
 	r.firstStart = firstStart{}
 	if timeout != nil {
-		cli.Notef(r.app, "fencekv: the instance gets requests, although --health has yet to pass. If the command needs longer to start, raise --healthy-within\n")
+		cli.Notef(r.app, "fencekv: the instance gets requests, although --health has not passed within the time of --healthy-within\n")
 	}
 	r.markUp()
 }

@@ -97,7 +97,7 @@ func (r *rollout) endProof(error) {
 }
 
 func (r *rollout) timeOutProof(time.Time) {
-	cli.Notef(r.app, "fencekv: the turn ends, although --health has not passed within %s. If the command needs longer to start, raise --healthy-within\n",
+	cli.Notef(r.app, "fencekv: the turn ends, although --health has not passed within %s (--healthy-within)\n",
 		r.reporter.HealthyWithin())
 	r.stopWaitingForProof()
 }
