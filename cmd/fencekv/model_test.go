@@ -206,12 +206,14 @@ func (w *world) hasStill(c *fleetChange) (live bool) {
 }
 
 // undoAsAdvised follows the advice of a status. Without any, it takes back the listed change that a person would pick.
-func (w *world) undoAsAdvised(viewer string, bad *fleetChange) {
+// Of several bad values of one key, that is the oldest, whose command covers the later ones.
+func (w *world) undoAsAdvised(viewer string, values ...*fleetChange) {
+	oldest, bad := values[0], values[len(values)-1]
 	v := w.lookAs(viewer, bad.layer)
 	if !w.followAdvice(viewer, bad.layer) {
 		for _, c := range v.Causes {
 			for _, s := range c.Suspects {
-				if s.Revision == bad.revision && w.hasStill(bad) {
+				if s.Revision == oldest.revision && w.hasStill(bad) {
 					w.takeBack(viewer, s)
 				}
 			}
@@ -325,11 +327,11 @@ var fixedStories = map[string]func(*world){
 	},
 	"crashes after a refusal": func(w *world) {
 		web := w.deployPlain(fleetService{name: "web", kind: "exec"}, 2)
-		w.change(&fleetChange{layer: web.own(), name: "size", method: "put", failsAfter: atStart})
+		bad := w.change(&fleetChange{layer: web.own(), name: "size", method: "put", failsAfter: atStart})
 		w.pass(trialTime)
 		worse := w.change(&fleetChange{layer: web.own(), name: "size", method: "put", failsAfter: late})
 		w.pass(3 * late)
-		w.undoAsAdvised("admin", worse)
+		w.undoAsAdvised("admin", bad, worse)
 	},
 	"failed correction of a crash loop": func(w *world) {
 		web := w.deployPlain(fleetService{name: "web", kind: "FollowConfig"}, 2)
