@@ -63,6 +63,9 @@ func TestStatusSuspectsPutBeforeSickness(t *testing.T) {
 		isBroken.Store(true)
 		time.Sleep(20 * time.Second)
 		c.fencekv("rollout status app/", "", wire.ExitRollout, `(?s)possible cause +app/a, written [^\n]*faster.*No undo is advised, because no rollout or canary has shown`)
+		const listed = `\napp/a changed \d+s ago[^\n]*: faster \(1 failing and 0 working with it\)\n1 consumer of app/ fails`
+		c.fencekv("rollout status", "", wire.ExitRollout, listed)
+		c.fencekv("rollout abort app/", "", wire.ExitUsage, listed)
 	})
 }
 

@@ -18,6 +18,11 @@ func RenderAdvice(caller *cli.Caller, list advice.List) string {
 	return strings.Join(advice.Lines(caller, list, term.Printable), "\n")
 }
 
+// RenderCauses lists the changes of some causes before the advice, for output that has no table of them.
+func RenderCauses(caller *cli.Caller, causes []wire.Cause, list advice.List) string {
+	return strings.Join(append(advice.Listed(causes, term.Printable), advice.Lines(caller, list, term.Printable)...), "\n")
+}
+
 // StatusReader reads the status of other prefixes for package advice.
 func StatusReader(ctx context.Context, caller *cli.Caller) advice.Reader {
 	return func(prefix string) *wire.RolloutStatus {
@@ -30,7 +35,7 @@ func StatusReader(ctx context.Context, caller *cli.Caller) advice.Reader {
 }
 
 func AdviseRefusal(ctx context.Context, caller *cli.Caller, s *wire.RolloutStatus) string {
-	return RenderAdvice(caller, advice.Refusal(s, StatusReader(ctx, caller)))
+	return RenderCauses(caller, s.Causes, advice.Refusal(s, StatusReader(ctx, caller)))
 }
 
 func AdviseStuckStatus(ctx context.Context, caller *cli.Caller, s *wire.RolloutStatus) string {
