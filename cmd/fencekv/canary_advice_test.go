@@ -25,13 +25,19 @@ func afterBadPut(t *testing.T, test func(w *world, bad *fleetChange)) {
 	}
 }
 
-// If this fails, somebody in a hurry sees only the command that breaks the other instances.
+// If this fails, somebody in a hurry sees only the command that breaks the other instances, or a script undoes a write
+// whose canary is warming up.
 func TestCanaryLeadsBack(t *testing.T) {
 	afterBadPut(t, func(w *world, bad *fleetChange) {
 		status, _ := w.command("oncall", "rollout status cfg/web/")
-		first := regexp.MustCompile(`fencekv (\w+ \S+ \S+ \d+)`).FindStringSubmatch(status)
-		if first == nil || first[1] != fmt.Sprint("rollback cfg/web/ --only ", bad.revision) {
-			w.t.Fatalf("the first advice is not the rollback:\n%s", status)
+		if strings.Contains(status, " --only ") {
+			w.t.Fatalf("an undo is advised without a verdict:\n%s", status)
+		}
+		w.pass(checkInterval)
+		status, _ = w.command("oncall", "rollout status cfg/web/")
+		first := regexp.MustCompile(`fencekv (\w+ \S+ \S+)`).FindStringSubmatch(status)
+		if first == nil || first[1] != fmt.Sprint("rollback cfg/web/ --only=", bad.revision) {
+			w.t.Fatalf("the first command is not the rollback:\n%s", status)
 		}
 		w.expectOutput(first[1], 0)
 		w.pass(3 * checkInterval)

@@ -80,9 +80,46 @@ func TestFailedCanaryBesideRollout(t *testing.T) {
 func TestSecondCanaryIsSpared(t *testing.T) {
 	first, second := failedCanary(7, "app/a"), failedCanary(9, "app/b")
 	second.State, second.Second, second.OverFailure = wire.ConsumerTrying, true, true
-	for _, first.State = range []string{wire.ConsumerTrying, wire.ConsumerRefused} {
-		checkActions(t, advice.ForStatus(&wire.RolloutStatus{Prefix: "app/", Canaries: []wire.Canary{first, second}}, unreadable),
-			"undo rollback app/ --only 7", "force rollout accept app/ --revision 7")
+	checkActions(t, advice.ForStatus(&wire.RolloutStatus{Prefix: "app/", Canaries: []wire.Canary{first, second}}, unreadable),
+		"undo rollback app/ --only 7", "force rollout accept app/ --revision 7")
+}
+
+// If this fails, a script undoes a harmless write while its canary warms up.
+func TestNoUndoWhileCanaryTries(t *testing.T) {
+	first, second := failedCanary(7, "app/a"), failedCanary(9, "app/b")
+	first.State, second.State, second.Second = wire.ConsumerTrying, wire.ConsumerTrying, true
+	for _, first.Failing = range []bool{false, true} {
+		var got, want []string
+		for _, a := range advice.ForStatus(&wire.RolloutStatus{Prefix: "app/", Canaries: []wire.Canary{first, second}}, unreadable) {
+			if command := advice.Command(plainShell{}, a); strings.Contains(command, "rollback") {
+				got = append(got, a.Code+" "+command)
+			}
+		}
+		if first.Failing {
+			want = []string{"candidate fencekv rollback app/ --only=7"}
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("failing=%t (-want +got):\n%s", first.Failing, diff)
+		}
+	}
+}
+
+// If this fails, one bad default fills the terminal, or unrelated failures look like one.
+func TestServicesWithTheSameChangesAreFolded(t *testing.T) {
+	bad := wire.SuspectChange{Revision: 7, At: "then", Keys: []string{"all/size"}, Failing: 1, Undo: []wire.Undo{{Prefix: "all/", Only: []uint64{7}}}}
+	s := &wire.RolloutStatus{}
+	for _, prefix := range []string{"api/", "web/", "web/"} {
+		s.Causes = append(s.Causes, wire.Cause{Prefix: prefix, Consumers: 1, NoUndo: "of this", Suspects: []wire.SuspectChange{bad}})
+	}
+	s.Causes = append(s.Causes, wire.Cause{Prefix: "db/", Consumers: 1, NoUndo: "of that"}, wire.Cause{Prefix: "job/", Consumers: 1, NoUndo: "of that"})
+	want := []string{
+		"3 consumers of 2 prefixes fail, and the cause is not known", "No undo is advised, because of this",
+		"If you find that the change of all/size (then) is at fault, take it back: fencekv rollback all/ --only=7",
+		"1 consumer of db/ fails, and the cause is not known", "No undo is advised, because of that",
+		"1 consumer of job/ fails, and the cause is not known", "No undo is advised, because of that",
+	}
+	if diff := cmp.Diff(want, advice.Lines(plainShell{}, advice.Causes(s, unreadable), strings.Clone)); diff != "" {
+		t.Errorf("the advice (-want +got):\n%s", diff)
 	}
 }
 

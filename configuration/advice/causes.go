@@ -14,11 +14,18 @@ func Causes(s *wire.RolloutStatus, read Reader) List {
 }
 
 func causes(s *wire.RolloutStatus, read Reader, isLeftOut func(wire.Cause) bool) (all List) {
+	prefixes := map[string][]string{} // of the causes that Fold adds up
+	for _, c := range s.Causes {
+		if id := identify(c); !slices.Contains(prefixes[id], c.Prefix) {
+			prefixes[id] = append(prefixes[id], c.Prefix)
+		}
+	}
 	for i, c := range Fold(s.Causes) {
 		if c.Consumers == 0 || isLeftOut(c) {
 			continue
 		}
-		for _, a := range append(say(wire.AdviceCause, "%s", describeCause(c)), adviseCause(s, c, read)...) {
+		summary := say(wire.AdviceCause, "%s", describeCause(c, len(prefixes[identify(c)])))
+		for _, a := range slices.Concat(summary, adviseCause(s, c, read), candidates(c)) {
 			a.Cause = int64(i + 1)
 			all = append(all, a)
 		}
@@ -41,12 +48,17 @@ func adviseCause(s *wire.RolloutStatus, c wire.Cause, read Reader) List {
 	case c.Found:
 		return show(wire.AdviceInspect, "To see how to undo it", wire.DoStatus, c.Prefix)
 	}
-	return append(say(wire.AdviceCaution, "No undo is advised, because %s", c.NoUndo), candidates(c)...)
+	return say(wire.AdviceCaution, "No undo is advised, because %s", c.NoUndo)
 }
 
-// candidates offers the way back for each listed change with which no consumer works, the newest first.
+// candidates offers the way back for each listed change with which no consumer works, the newest first. It leaves
+// out those that a verdict blames.
 func candidates(c wire.Cause) (list List) {
-	for _, s := range slices.Backward(c.Suspects) {
+	changes := c.Others
+	if !c.Found {
+		changes = slices.Concat(c.Others, c.Suspects)
+	}
+	for _, s := range slices.Backward(changes) {
 		if s.Working > 0 {
 			continue
 		}
@@ -54,9 +66,14 @@ func candidates(c wire.Cause) (list List) {
 		if r := s.Rollout; r != nil {
 			list = append(list, wire.Advice{Code: wire.AdviceCandidate, Text: text, Prefix: r.Prefix, Revision: r.Revision})
 		}
-		for _, u := range s.Undo {
-			list = append(list, wire.Advice{Code: wire.AdviceCandidate, Text: text, Prefix: u.Prefix, Only: u.Only})
-		}
+		list = append(list, candidateRollbacks(text, s.Undo)...)
+	}
+	return list
+}
+
+func candidateRollbacks(text string, undo []wire.Undo) (list List) {
+	for _, u := range undo {
+		list = append(list, wire.Advice{Code: wire.AdviceCandidate, Text: text, Prefix: u.Prefix, Only: u.Only})
 	}
 	return list
 }
@@ -99,7 +116,10 @@ func Fold(causes []wire.Cause) []wire.Cause {
 
 // identify returns the same text for causes that differ only in their consumers.
 func identify(c wire.Cause) string {
-	id := fmt.Sprint(c.Prefix, c.Found, c.Hidden, c.Undo, c.NoUndo, len(c.Suspects))
+	id := fmt.Sprint(c.Found, c.Hidden, c.Undo, c.NoUndo, len(c.Suspects))
+	if len(c.Suspects) == 0 { // nothing shows that services of different prefixes fail for one reason
+		id += " " + c.Prefix
+	}
 	for _, s := range slices.Concat(c.Suspects, c.Others) {
 		id += fmt.Sprint(" ", s.Revision, s.Keys, s.Undo)
 	}
@@ -113,23 +133,26 @@ func addCounts(sums, changes []wire.SuspectChange) {
 	}
 }
 
-func describeCause(c wire.Cause) string {
+func describeCause(c wire.Cause, prefixes int) string {
 	fail := func(n int64) string {
 		if n == 1 {
 			return "fails"
 		}
 		return "fail"
 	}
-	who := consumers(c.Consumers)
+	who, where := consumers(c.Consumers), c.Prefix
+	if prefixes > 1 {
+		where = fmt.Sprintf("%d prefixes", prefixes)
+	}
 	switch {
 	case c.Found:
 		s := c.Suspects[0]
 		n := cmp.Or(s.Failing, c.Consumers) // the others fail without the change
 		return fmt.Sprintf("%s %s since a change of %s, made %s", consumers(n), fail(n), s.Prefix, DescribeOrigin(s))
 	case c.Hidden:
-		return fmt.Sprintf("%s of %s %s, and a possible cause is hidden. To see it, you need the right read on all their layers", who, c.Prefix, fail(c.Consumers))
+		return fmt.Sprintf("%s of %s %s, and a possible cause is hidden. To see it, you need the right read on all their layers", who, where, fail(c.Consumers))
 	}
-	return fmt.Sprintf("%s of %s %s, and the cause is not known", who, c.Prefix, fail(c.Consumers))
+	return fmt.Sprintf("%s of %s %s, and the cause is not known", who, where, fail(c.Consumers))
 }
 
 func hasWayBack(c wire.Cause) bool { return len(c.Undo) > 0 || c.Rollout != nil }

@@ -34,17 +34,11 @@ func TestCanaryOfAWrite(t *testing.T) {
 	p.see("A change has not passed its health check yet", waiting, keys, accept,
 		"web-1 tries the change first, and has not passed its health check yet: status <b>503</b>")
 	p.see("A change of app/billing/ is rolling out", "1 consumer of secrets/billing/ is not healthy yet")
-	p.see(takeBack, "Accepting gives all consumers the values with which the canary fails")
-	if text := p.text(); strings.Index(text, takeBack) > strings.Index(text, accept) {
-		t.Errorf("the accept comes before the undo:\n%s", text)
+	p.see("Accepting gives all consumers the values with which the canary fails")
+	if text := p.text(); strings.Contains(text, "Roll back") {
+		t.Errorf("an undo is advised while the canary may be warming up:\n%s", text)
 	}
 	p.checkLooks("overview-canary")
-	p.visit("#/keys?key=app/billing/")
-	p.see(takeBack)
-	p.click(".rollout [aria-label^='Roll back']")
-	p.see("Roll back app/billing/?", "This changes 2 keys")
-	p.press("Cancel")
-	p.visit("#/overview")
 
 	canary.State, canary.Sick, canary.Failed = wire.ConsumerRefused, true, bad
 	canary.Reason, canary.CheckFailure = "fails its health check: status 503", ""
@@ -53,11 +47,17 @@ func TestCanaryOfAWrite(t *testing.T) {
 	p.see("1 thing needs attention", "web-1 fails its health check after a change of app/billing/",
 		"web-1 tries the change first, and fails its health check", "app/billing/pool, app/billing/workers: Fewer workers",
 		waiting, accept, "To undo only that")
+	if text := p.text(); strings.Index(text, "To undo only that") > strings.Index(text, accept) {
+		t.Errorf("the accept comes before the undo:\n%s", text)
+	}
 	p.checkLooks("overview-canary-failed")
 	p.visit("#/keys?key=app/billing/")
 	p.see("1 refused · 2 waiting", waiting, accept, "To undo only that")
 	p.await(`document.querySelectorAll(".rollout button").length == 1`) // one failure has one way back
 	p.checkLooks("rollout-canary")
+	p.click(".rollout [aria-label^='Roll back']")
+	p.see("Roll back app/billing/?", "This changes 2 keys")
+	p.press("Cancel")
 
 	// No running consumer refuses anything, and the failure must still be told, once.
 	n.Send(t, "POST", fmt.Sprintf("/v1/revoke/rollouts/secrets/billing/@consumers/web-1?token=%d", service.tokens["web-1"]), nil, nil)
