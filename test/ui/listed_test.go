@@ -77,11 +77,19 @@ func TestAllFailAndBothChangesAreListed(t *testing.T) {
 	n := startProtected(t)
 	service := startWebService(t, n)
 	both := signInTeam(t, n)
-	putNow(t, n, "app/workers", "13", "More workers")
-	harness.Await(t, "three sick consumers", func() bool { return statusOf(t, n, "app/").Counts.Refused == 3 })
+	setBroken := func(isBroken bool) {
+		for i := range service.isBroken {
+			service.isBroken[i].Store(isBroken)
+		}
+	}
+	// The value passes its canary, and does its harm later. The next write comes before the service counts as down.
+	commit(t, n.Client, "app/", "More workers", map[string]string{"workers": "12"})
+	harness.Await(t, "the value to pass everywhere", func() bool { return statusOf(t, n, "app/").Counts.Healthy == 3 })
+	setBroken(true)
 	commit(t, n.Client, "app/", "A new <b>host</b>", map[string]string{"host": "new"})
-	harness.Await(t, "a failed canary", func() bool {
-		return slices.ContainsFunc(statusOf(t, n, "app/").Canaries, func(c wire.Canary) bool { return c.HasFailed() })
+	harness.Await(t, "a failed canary, and two sick consumers that wait", func() bool {
+		counts := statusOf(t, n, "app/").Counts
+		return counts.Refused == 1 && counts.StillFailing == 2
 	})
 
 	both.look(func(p *tab) {
@@ -103,9 +111,10 @@ func TestAllFailAndBothChangesAreListed(t *testing.T) {
 	p.press("Cancel")
 	p.click("[aria-label='Take back: the change of app/workers']")
 	p.see("This changes 1 key")
-	p.await(`/Update\s+workers\b.*13.*4/s.test(document.querySelector(".tree-diff").innerText)`)
+	p.await(`/Update\s+workers\b.*12.*4/s.test(document.querySelector(".tree-diff").innerText)`)
 	p.checkLooks("listed-preview")
 	p.save("Roll back", "too many")
+	setBroken(false)
 	service.await(3, webSettings{4, "new"})
 	p.see("No problem in the part that was checked")
 }
