@@ -130,7 +130,8 @@ function changeItem(change, buttons) {
 function undoButtons({ rights, actions }, { keys, undo = [], rollout }, refresh) {
   const button = (prefix, text, act) => {
     if (!rights.can("write", prefix)) {
-      return h("p", { class: "muted small" }, `To undo it, you need the right “write” on ${prefix}.`);
+      return h("p", { class: "muted small" },
+        `To undo it, you need the right “write” on ${prefix}.`);
     }
     const label = `${text}: the change of ${keys.join(", ")}`;
     return h("button", { "aria-label": label, onclick: () => act().finally(refresh) }, text);

@@ -10,8 +10,8 @@ import { afterWrite, kindFor, typeOfVersion, typeWarning } from "./valuetype.js"
 const HIDDEN_HERE = "Only this dialog hides the value.";
 const WILL_SHOW = "After the save, the console and plans show this value to all who may read the " +
   "key. To hide it, use a folder named secrets/, or mark the key as writeOnly in a schema.";
-const WILL_HIDE = "After the save, the console hides this value, because it looks like a password " +
-  "or contains one.";
+const WILL_HIDE = "After the save, the console hides this value, because it looks like a " +
+  "password or contains one.";
 
 /**
  * Asks the store what would happen if `target` replaced `seen`, the current version. The result has

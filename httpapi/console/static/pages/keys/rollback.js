@@ -88,7 +88,8 @@ export function offerTreeRollback(context, prefix, to, wholeLast = false) {
 export function offerTreeUndo(context, prefix, only) {
   return offerPlan(context, prefix, { only }, {
     explain: async ({ keys }) => [
-      h("p", { class: "notice" }, "It takes back only what is shown below. All other changes stay."),
+      h("p", { class: "notice" },
+        "It takes back only what is shown below. All other changes stay."),
       await planDiff(context.client, prefix, keys),
     ],
   });
