@@ -243,6 +243,8 @@ func (n *round) fillPlace(place int, last *member) {
 		n.give(place, successor)
 	case t.Failure != nil && t.Failure.IsReported:
 	case n.replace(place, anyone):
+	case n.Replaced && last != nil && n.isOlder(last, t): // the write has ended two instances, even if they were the last
+		n.fail(t, false, true)
 	case t.Failure == nil && len(n.running) == 0: // a short job has ended, so the next one gets the writes
 		t.Values = nil
 	case t.Failure == nil && !n.hasPassed(emptyFor, left.AtMs) && n.haveAllStartedSince(t):
@@ -254,8 +256,13 @@ func (n *round) fillPlace(place int, last *member) {
 
 // haveAllStartedSince reports whether no running instance is older than the writes of a trial.
 func (n *round) haveAllStartedSince(t *trial) bool {
+	return len(n.unreleased(n.s, t.Values)) > 0 && !slices.ContainsFunc(n.running, func(m *member) bool { return n.isOlder(m, t) })
+}
+
+// isOlder reports whether a member has started before the writes of a trial.
+func (n *round) isOlder(m *member, t *trial) bool {
 	writes := n.unreleased(n.s, t.Values)
-	return len(writes) > 0 && !slices.ContainsFunc(n.running, func(m *member) bool { return m.created < slices.Min(writes) })
+	return len(writes) > 0 && m.created < slices.Min(writes)
 }
 
 // replace gives a place to a running instance, which happens only once. A deadly value would otherwise kill one after
