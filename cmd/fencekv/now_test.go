@@ -97,7 +97,7 @@ func TestNowNamesLayersAndReplacements(t *testing.T) {
 		c.fencekv("put web/b 2 --now", "", 0, "")
 		c.fencekv("put web/b 2 --now --request-id switch", "", 0, "The 6 consumers that report have the write")
 		c.fencekv("put web/b 3 --now", "", 0, "")
-		c.fencekv("put web/b 2 --now --request-id switch", "", wire.ExitRollout, `it has been replaced\n.* has replaced the value of web/b, at revision \d+. 0 of the 6`)
+		c.fencekv("put web/b 2 --now --request-id switch", "", wire.ExitRollout, `it has been replaced\n\S+:\d+ has replaced the value of web/b, at revision \d+. 0 of the 6`)
 	})
 }
 

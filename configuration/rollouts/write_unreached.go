@@ -99,6 +99,7 @@ func (w *spread) addUnreached(p *wire.WriteProgress) {
 			p.ReplacedBy = &wire.Replacement{Revision: v.Revision, At: wire.FormatTime(v.WallMs)}
 			if w.mayRead(k.Key) {
 				p.ReplacedBy.Key, p.ReplacedBy.Author, p.ReplacedBy.Person = k.Key, v.Author, personOf(v)
+				w.replacer = cmp.Or(personOf(v).As(v.Author), v.Holder)
 			}
 			return
 		}
@@ -115,11 +116,11 @@ func (w *spread) isFollowed(k writtenKey) bool {
 }
 
 // describeReplacement returns a sentence and a space, or "" for nil.
-func describeReplacement(r *wire.Replacement) string {
+func (w *spread) describeReplacement(r *wire.Replacement) string {
 	if r == nil {
 		return ""
 	}
-	who := cmp.Or(oneLine(r.Person.As(r.Author), maxName), "Another write")
+	who := cmp.Or(oneLine(w.replacer, maxName), "Another write")
 	return fmt.Sprintf("%s has replaced the value of %s, at revision %d. ", who, cmp.Or(r.Key, "a key that you may not read"), r.Revision)
 }
 
