@@ -72,6 +72,19 @@ func TestAcceptSpreadsNoFailedWrite(t *testing.T) {
 	})
 }
 
+// If this fails, somebody who accepts a harmless write too late is advised to accept the failed one.
+func TestLateAcceptLeadsBack(t *testing.T) {
+	afterBadPut(t, func(w *world, bad *fleetChange) {
+		w.pass(3 * checkInterval)
+		later := w.change(&fleetChange{layer: bad.layer, name: "level", method: "put"})
+		w.pass(2 * healthyWithin)
+		said, _ := w.command("oncall", fmt.Sprint("rollout accept cfg/web/ --yes --revision ", later.revision))
+		if strings.Contains(said, "fencekv rollout accept") || !strings.Contains(said, fmt.Sprint("rollback cfg/web/ --only ", bad.revision)) {
+			w.t.Errorf("want the rollback, and no accept:\n%s", said)
+		}
+	})
+}
+
 // If this fails, accept gives all instances a value that fails its check, without a question.
 func TestAcceptOfCanaryAsks(t *testing.T) {
 	afterBadPut(t, func(w *world, bad *fleetChange) {
