@@ -37,6 +37,12 @@ func CheckMeanings(w treefile.Tree, have *trees.Tree, changes []tree.Change) err
 		mistakes = append(mistakes, &tree.Error{File: file, Line: cmp.Or(line, 1), Text: fmt.Sprintf(
 			"%s is a boolean, and programs would take this word for true. Write true or false. For a string, %s", textfile.Quote(have.Prefix+c.Key), advice)})
 	}
+	for _, c := range treetypes.FindBrokenJSON(w, changes) {
+		key := have.Prefix + c.Key
+		mistakes = append(mistakes, &tree.Error{File: c.Want.Position, Line: 1, Text: fmt.Sprintf(
+			"%s is JSON, but this is not: %s. For a string, first run: %s", textfile.Quote(key), textfile.WhyNotJSON(c.Want.Data),
+			shell.Command("fencekv put %s %s --content-type text/plain", key, "@"+c.Want.Position))})
+	}
 	if mistakes == nil {
 		return nil
 	}

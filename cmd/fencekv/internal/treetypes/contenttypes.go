@@ -42,3 +42,21 @@ func staysJSON(before, v tree.Value) bool {
 	isNested := bytes.ContainsAny(v.Data, "[{")
 	return json.Valid(v.Data) && (isNested || !trees.KeyOf("", before, "").KeepsPlace())
 }
+
+// FindBrokenJSON returns the changes in which a whole file would turn a list or an object into a string that only looks
+// like one.
+func FindBrokenJSON(w treefile.Tree, changes []tree.Change) (found []tree.Change) {
+	for _, c := range changes {
+		if c.Kind != tree.Update || c.Have.ContentType != wire.TypeJSON || c.Want.ContentType != "" {
+			continue
+		}
+		layer := w.LayerOf(c.Key)
+		isWholeFile := layer.Origin == "" && layer.FormatOf(c.Want) == ""
+		if isWholeFile && beginsNested(c.Have.Data) && beginsNested(c.Want.Data) && !json.Valid(c.Want.Data) {
+			found = append(found, c)
+		}
+	}
+	return found
+}
+
+func beginsNested(data []byte) bool { return bytes.IndexAny(bytes.TrimSpace(data), "[{") == 0 }
