@@ -59,7 +59,9 @@ function causeFinding(context, cause, status) {
   const { id, prefix, first, advice } = cause;
   const { canaries, counts } = status;
   const own = status.rollout?.prefix;
-  const isNew = ({ text }) => !advice.some((line) => line.text === text);
+  // The card lists the changes, so it needs no link to their history.
+  const isNew = ({ text, action }) =>
+    action !== "history" && !advice.some((line) => line.text === text);
   return {
     id: `cause ${id}`,
     tone: "danger",
