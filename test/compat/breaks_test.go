@@ -22,7 +22,12 @@ type intendedBreak struct {
 }
 
 // breaks is the one list of intended breaks. Each release begins with an empty one.
-var breaks = []intendedBreak{}
+var breaks = []intendedBreak{
+	{
+		changelog: "If you compare Go's `wire.SuspectChange` with `==`",
+		names:     []string{"go ./httpapi/wire.SuspectChange: old is comparable, new is not"},
+	},
+}
 
 // privateEdits adapt the release's tests where they know more than a program may: internals of a
 // client, or the words of a message. They must change nothing that the manual promises.
