@@ -157,6 +157,15 @@ func (f *Fleet) works(i *instance) bool {
 	return (isHealthy || p.isPassing()) && !f.mayBeDead(i)
 }
 
+// mayCrashAgain reports whether an instance has yet to stay up long enough after a crash.
+func (sc *scope) mayCrashAgain(i *instance, prefixes []string) bool {
+	if len(i.failures) == 0 {
+		return false
+	}
+	facts := sc.collect(i, prefixes)
+	return facts.isOnProbation()
+}
+
 // isReplaced reports whether the store has another value for a key of a change.
 func (f *Fleet) isReplaced(t *taken) bool {
 	for key, w := range t.writes {
