@@ -62,7 +62,7 @@ func TestCanaryOfAWrite(t *testing.T) {
 	// No running consumer refuses anything, and the failure must still be told, once.
 	n.Send(t, "POST", fmt.Sprintf("/v1/revoke/rollouts/secrets/billing/@consumers/web-1?token=%d", service.tokens["web-1"]), nil, nil)
 	p.visit("#/overview")
-	p.see("1 thing needs attention", failed, "web-1 has tried the change first", "After 30 seconds", takeBack)
+	p.see("1 thing needs attention", failed, "web-1 has tried the change first", "may try the write", takeBack)
 	p.checkLooks("overview-canary-lost")
 	p.press(failed)
 	p.see("Refused", "web-1 has tried the change first", keys, takeBack)
