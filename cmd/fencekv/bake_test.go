@@ -62,7 +62,7 @@ func TestHealthyTimeAddsUp(t *testing.T) {
 	}{
 		"one worker":    {1, time.Second, defaultBake, 3 * defaultBake},
 		"three workers": {3, time.Second, 2 * defaultBake, 6 * defaultBake},
-		"a cron task":   {1, 80 * time.Second, 4 * defaultBake, 9 * defaultBake},
+		"a cron task":   {1, 80 * time.Second, defaultBake, defaultBake + 10*time.Second}, // between two runs, its service has ended
 	} {
 		t.Run(name, func(t *testing.T) {
 			inEmptyCompany(t, func(c *company) {
