@@ -27,6 +27,10 @@ var breaks = []intendedBreak{
 		changelog: "If you compare Go's `wire.SuspectChange` with `==`",
 		names:     []string{"go ./httpapi/wire.SuspectChange: old is comparable, new is not"},
 	},
+	{
+		changelog: "The stored record of a rollout has lost `allowsStops` and `passed`",
+		names:     []string{"json allowsStops", "json passed"},
+	},
 }
 
 // privateEdits adapt the release's tests where they know more than a program may: internals of a
