@@ -212,6 +212,6 @@ func (e *editor) copy() {
 func (e *editor) rollBack() {
 	e.undone = oneOf(e.random, slices.Sorted(maps.Keys(e.want))...)
 	key := e.prefix + e.undone
-	e.fencekv(nil, "put", key, "another text", "--content-type", oneOf(e.random, "", "text/plain", wire.TypeJSON))
+	e.fencekv(nil, "put", key, `"another text"`, "--content-type", oneOf(e.random, "", "text/plain", wire.TypeJSON))
 	e.fencekv(nil, "rollback", oneOf(e.random, key, e.prefix))
 }

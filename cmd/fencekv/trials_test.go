@@ -126,18 +126,16 @@ func TestSuccessorOutlastsLeaderAndPipeline(t *testing.T) {
 	})
 }
 
-// If this fails, a value that ends a whole service passes on the health of another one, or nobody is told that a
-// service has never seen its new value.
+// If this fails, nobody is told that a whole service has ended with a change, or that it has never seen its new value.
 func TestServiceWithoutConsumers(t *testing.T) {
 	inPods(t, 1, func(c *company, web []func()) {
-		const change = "{web: {a: new}, api: {a: new}}"
-		j := c.launch("apply - app/ --rollout --stages= --bake 20s --rollout-timeout 30s", change)
+		j := c.launch("apply - app/ --rollout --stages= --bake 20s --rollout-timeout 30s", "{web: {a: new}, api: {a: new}}")
 		time.Sleep(5 * time.Second)
 		for _, stop := range web {
 			stop()
 		}
-		j.ends(wire.ExitRollout, "(?s)the rollout failed.*the old values are back")
-		c.launch("apply - app/ --rollout", change).ends(0, "warning: no consumer has tried app/web/a\nrolled out: 1 of 1")
+		j.ends(0, "(?s)3 consumers stopped with the change.*rolled out: 1 of 1")
+		c.launch("apply - app/ --rollout", "{web: {a: newer}, api: {a: newer}}").ends(0, "warning: no consumer has tried app/web/a\nrolled out: 1 of 1")
 	})
 }
 
